@@ -4,11 +4,11 @@
 the tables and publishes versions.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, prepare_with_ddl
-from exdbsql.engine.ddl.definitions import adopt, finish_definitions, install_schema_change, prepare_schema_change
+from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.replication import replicated_state
@@ -17,6 +17,7 @@ from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.read_set import ReadSet
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.serializable import (
     SerializableTransaction,
     check_pending,
@@ -27,8 +28,8 @@ from exdbsql.engine.txn.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
-from exdbsql.schema.errors import Error, InternalError, ProgrammingError
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.errors import ConflictError, Error, InternalError, ProgrammingError
+from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
@@ -230,17 +231,6 @@ class Database(EngineState):
         if position <= self.head[1]:
             raise InternalError(f"log position {position} was already applied; the database is at {self.head[1]}")
 
-    def check_ddl_growth(self, statement: DdlStatement) -> None:
-        """Check the memory limit before DDL enters the cluster's log, where the outcome may not depend on it."""
-        if self.memory_limit is None or not isinstance(statement, AlterTable):
-            return
-        with self.commit_lock:
-            try:
-                schema_change = prepare_schema_change(self, [statement], in_log=True)
-            except Error:
-                return  # this node may be behind, so the log decides
-            self.check_rewrite(self.tables.values(), schema_change.stores.values(), [])
-
     # Definitions
 
     def execute_ddl_in(self, transaction: Transaction, statement: DdlStatement, text: str) -> None:
@@ -251,64 +241,39 @@ class Database(EngineState):
         """Implement `Transaction.drop_temporary`."""
         drop_temporary(transaction)
 
-    def execute_ddl(self, statement: DdlStatement, text: str = "") -> None:
-        """Execute one DDL statement without replication.
-
-        Args:
-            statement: what to do.
-            text: the statement's text, for a durable database.
-
-        Raises:
-            ProgrammingError: the statement does not fit the dictionary.
-            IntegrityError: rows do not fit what it makes.
-            OperationalError: as `publish`.
-        """
-        with self.commit_lock:
-            schema_change = prepare_schema_change(self, [statement])
-            self.check_rewrite(self.tables.values(), schema_change.stores.values(), [])
-            if schema_change.made is not self.dictionary:
-                is_written = self.redo is None
-                try:
-                    is_written = is_written or self.redo.definitions([text], {}, [], [])  # type: ignore[union-attr]
-                    install_schema_change(self, schema_change)
-                except BaseException:
-                    if is_written:
-                        finish_definitions(self, schema_change)
-                    raise
-        self._prune_if_wanted()
-
-    def apply_ddl(self, position: int, statements: Iterable[DdlStatement]) -> Error | None:
-        """Apply DDL from the log atomically. Return None, or the error that aborts it on every node."""
-        with self.commit_lock:
-            self._require_later(position)
-            self.certification.advance(position)
-            outcome: Error | None = None
+    def execute_ddl(self, statement: DdlStatement) -> None:
+        """Execute one DDL statement as a transaction, without replication. Errors are those of `Transaction`."""
+        while True:
+            transaction = self.begin()
             try:
-                install_schema_change(self, prepare_schema_change(self, statements, in_log=True))
-            except Error as error:
-                outcome = error
-            self.head = (self.head[0], position)
-        self._prune_if_wanted()
-        return outcome
+                transaction.execute_ddl(statement, "")
+                transaction.commit()
+                return
+            except ConflictError:
+                if self.head[0] == transaction.snapshot:
+                    raise
+            finally:
+                transaction.end()
 
-    def apply_ddl_and_rows(
+    def apply_ddl(
         self,
         position: int,
         origin_node: int,
-        base: str,
-        statements: Iterable[DdlStatement],
-        sequences: Mapping[int, int],
+        resolved: ResolvedDdl,
         write_set: WriteSet,
         prepared: PreparedCommit | None,
     ) -> Error | None:
-        """Certify and apply an entry with DDL and rows of one transaction; else as `apply_write_set`.
+        """Certify and apply an entry with the DDL and rows of one transaction; else as `apply_write_set`."""
+        return self.apply_entry(
+            position, lambda: apply_with_ddl(self, position, origin_node, resolved, write_set, prepared)
+        )
 
-        `base`, the statements and the sequences are those of :class:`~exdbsql.engine.txn.commits.DefinitionChange`.
-        """
+    def apply_entry(self, position: int, apply: Callable[[], Error | None]) -> Error | None:
+        """Call `apply` under the commit lock for the entry at `position`. It must advance `head` to there."""
         with self.commit_lock:
             self._require_later(position)
             self.certification.advance(position)
-            outcome = apply_with_ddl(self, position, origin_node, base, statements, sequences, write_set, prepared)
+            outcome = apply()
             self.prune_locked()
         self._prune_if_wanted()
         return outcome

@@ -355,7 +355,7 @@ def join_cluster(
             staged.remove()
         replication.synchronised()
 
-    node = ClusterNode(
+    node: ClusterNode = ClusterNode(
         params,
         replication.log,
         ClusterExchangeStore(engine.exchange, None if storage is None else storage.sync),
@@ -363,7 +363,7 @@ def join_cluster(
         debug=engine.is_debug,
         disk=storage,
         synchronised=synchronised,
-        first_command=None if seed is None else partial(seed.pending_command, engine),
+        first_command=None if seed is None else lambda: seed.pending_command(engine, node.feature_level),
         restored=None if staged is None else staged.replicated_state(params),
         peer_service=replication.sql_addresses,
     )

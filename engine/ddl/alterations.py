@@ -3,16 +3,15 @@
 A statement is split into single actions. Each maps columns by position from one definition to the next. Compiled
 defaults, USING expressions and generated columns supply new values.
 
-A statement runs several times: in its transaction, at commit on every node, and during recovery. Its values must
-therefore depend only on the row (R2). Volatile defaults and USING expressions become ordinary writes
-(:mod:`exdbsql.engine.ddl.new_columns`). For the same reason, a volatile CHECK such as ``expires > now()`` is not
-re-evaluated on existing rows.
+The origin may call a function again at its commit, for rows that others have changed, so its values must depend only
+on the row. Volatile defaults and USING expressions become ordinary writes (:mod:`exdbsql.engine.ddl.new_columns`). A
+volatile CHECK such as ``expires > now()`` is evaluated only by the statement that adds it.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.definition_compiler import compiler
@@ -20,6 +19,7 @@ from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.rebuilds import RowChange, has_labels_of
+from exdbsql.engine.txn.row_mapping import relabelled
 from exdbsql.schema.base.coercion_rules import prefer_level_2
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.model.ddl_actions import SetType
@@ -28,7 +28,6 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded, expanded_column
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY
 
 _NO_TABLES: Final[dict[str, TableStore]] = {}
@@ -62,7 +61,7 @@ def row_change(
     use `transaction`, if one computes the rows.
     """
     change = _row_change(statement, before, old, made, new, transaction)
-    if transaction is None:  # every node computes the rows for itself
+    if transaction is None:  # the result must not depend on a session
         change = partial(ISO_ONLY.run, change)
     return with_known_errors(f"an expression of table {new.name}", change)
 
@@ -102,8 +101,8 @@ def _row_change(
     accepted = _accepted(made, new)
     if isinstance(statement, AlterType):
         action = statement.action
-        relabelled = _relabelling(old, new, {action.label: action.new_label} if isinstance(action, RenameLabel) else {})
-        return lambda row: accepted(relabelled(row))
+        relabel = _relabelling(old, new, {action.label: action.new_label} if isinstance(action, RenameLabel) else {})
+        return lambda row: accepted(relabel(row))
     parts = _parts(statement, old, new)
     if parts is None:
         return accepted
@@ -121,14 +120,9 @@ def _relabelling(old: Table, new: Table, renamed: Mapping[str, str]) -> RowChang
     """
     changed = {at: c.type for at, c in enumerate(new.columns) if c.type != old.columns[at].type}
 
-    def value(sql_type: SqlType, one: Any) -> Any:
-        if one is None:
-            return None
-        if sql_type.element is not None:
-            return Array(value(sql_type if isinstance(part, Array) else sql_type.element, part) for part in one)
-        return sql_type.parse(renamed.get(one.label, one.label))
-
-    return lambda row: tuple(value(changed[at], one) if at in changed else one for at, one in enumerate(row))
+    return lambda row: tuple(
+        relabelled(changed[at], one, renamed) if at in changed else one for at, one in enumerate(row)
+    )
 
 
 def _parts(statement: DdlStatement, old: Table, new: Table) -> list[tuple[str | int, SqlType]] | None:
@@ -160,11 +154,11 @@ def change_by_names(before: Dictionary, old: Table, made: Dictionary, new: Table
     """Like `row_change`, but match the columns by name."""
     parts = [(old.column_index(c.name) if old.has_column(c.name) else _first_value(c), c.type) for c in new.columns]
     typed = with_types_of(new, old)
-    relabelled = _relabelling(old, typed, {})
+    relabel = _relabelling(old, typed, {})
     change = compiler().change_function(typed, Definitions(before, _NO_TABLES), parts, new.column_names)
     accepted = _accepted(made, new)
     return with_known_errors(
-        f"an expression of table {new.name}", partial(ISO_ONLY.run, lambda row: accepted(change(relabelled(row))))
+        f"an expression of table {new.name}", partial(ISO_ONLY.run, lambda row: accepted(change(relabel(row))))
     )
 
 
@@ -172,18 +166,13 @@ def _first_value(column: Column) -> str:
     return expanded_column(column).default or "NULL"
 
 
-def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Table) -> None:
-    """Find out whether the defaults of added columns can be computed and fit, although there may be no row that gets
-    them.
-
-    Where each node has other rows, the outcome must not depend on whether it has any (R2).
+def first_values(before: Dictionary, old: Table, made: Dictionary, new: Table) -> Row:
+    """Evaluate the defaults of the added columns, and check them against these columns' own constraints.
 
     Raises:
         IntegrityError: 23502, 23514.
         DataError: an expression fails.
     """
-    if len(new.columns) <= len(old.columns):
-        return
     added = tuple(column for column in new.columns if not old.has_column(column.name))
     parts: list[tuple[str | int, SqlType]] = [(_first_value(column), column.type) for column in added]
     values = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, [column.name for column in added])
@@ -193,7 +182,7 @@ def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Ta
     def first_row(row: Row) -> Row:
         return accepted(values(row))
 
-    with_known_errors(f"an expression of table {new.name}", partial(ISO_ONLY.run, first_row))(
+    return with_known_errors(f"an expression of table {new.name}", partial(ISO_ONLY.run, first_row))(
         (None,) * len(old.columns)
     )
 

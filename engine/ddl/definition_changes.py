@@ -3,9 +3,11 @@
 from collections.abc import Iterable
 from dataclasses import replace
 
+from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.schema.errors import DdlNotSupportedError
-from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable, SetType, ValidateConstraint
+from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import AlterDatabase, AlterSchema, AlterTable, DdlStatement, SetSchema
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Column, IndexDef, Table
 from exdbsql.schema.types.sql_types import SqlType
@@ -82,11 +84,10 @@ def only_validates(step: DdlStatement) -> bool:
     return isinstance(step, AlterTable) and all(isinstance(action, ValidateConstraint) for action in step.actions)
 
 
-def recomputed_table(step: DdlStatement) -> str | None:
-    """The table in which an action gives a column new values with USING, or None."""
-    if isinstance(step, AlterTable) and isinstance(action := step.actions[0], SetType) and action.using:
-        return step.name
-    return None
+def checked_indexes(dictionary: Dictionary, table: Table) -> set[IndexDef]:
+    """The indexes that may reject a row: the unique ones, and those with expressions."""
+    listed = dictionary.indexes_of(table.name)
+    return {*unique_definitions(table), *(index for index in listed if index.unique or not index.is_plain)}
 
 
 def refuse_by_rows(

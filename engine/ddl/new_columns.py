@@ -7,7 +7,6 @@ a concurrent insert forces a retry.
 A cluster rejects these actions on LOCAL and DISTRIBUTED tables, because no node has all their rows.
 """
 
-import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -19,11 +18,10 @@ from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, SetType, ValidateConstraint
-from exdbsql.schema.model.ddl_statements import AlterDomain, AlterTable, DdlStatement
+from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction, SetType
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Check, Table
-from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.model.table import Table
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -51,66 +49,21 @@ def computes_values(statement: DdlStatement, before: Dictionary, old: Table) -> 
     return old.column(action.name).type == action.type or compiler().change_is_volatile(before, old, action.using)
 
 
-def needs_transaction(statement: DdlStatement, dictionary: Dictionary) -> bool:
-    """Whether a statement may need a transaction even in autocommit, for computed values or a volatile CHECK."""
-    if not isinstance(statement, AlterTable):
-        return isinstance(statement, AlterDomain) and _domain_names_a_function(statement.new)
-    table = dictionary.tables.get(statement.name)
-    return any(_needs_transaction(action, table) for action in statement.actions)
-
-
-def _needs_transaction(action: AlterAction, table: Table | None) -> bool:
-    if isinstance(action, SetType):
-        is_same = table is not None and table.has_column(action.name) and table.column(action.name).type == action.type
-        computes = action.using is not None and (is_same or _names_a_function(action.using))
-        return computes or _domain_names_a_function(action.domain)
-    if isinstance(action, ValidateConstraint):
-        return table is not None and any(
-            c.name == action.name and _names_a_function(c.expression) for c in table.checks
-        )
-    if isinstance(action, AddColumn):
-        has_value = action.sequence is not None or _names_a_function(action.column.default or "")
-        has_value = has_value or _domain_names_a_function(action.column.domain)
-        return has_value or any(_needs_transaction(constraint, table) for constraint in action.constraints)
-    return (
-        isinstance(action, AddConstraint)
-        and isinstance(action.constraint, Check)
-        and _names_a_function(action.constraint.expression)
+def refuse_computed_values(table: Table) -> DdlNotSupportedError:
+    """The error for computing new values in a table whose rows are different on each node."""
+    return DdlNotSupportedError(
+        f"new values for a column of {table.kind.value} table {table.name} cannot be computed in a cluster: each node has different rows",
+        hint="Add the column without a default, UPDATE the rows on each node, then SET DEFAULT.",
     )
 
 
-def _domain_names_a_function(domain: Domain | None) -> bool:
-    texts = [] if domain is None else [domain.default or "", *(check.expression for check in domain.checks)]
-    return any(map(_names_a_function, texts))
-
-
-def _names_a_function(expression: str) -> bool:
-    return re.search(r"\(|\bCURRENT_|\bLOCALTIME", expression, re.IGNORECASE) is not None
-
-
-def refuse_at_commit(table: Table, *, rows_differ: bool, has_rows: bool) -> None:
-    """Reject the commit if the table may have rows for which the transaction computed no value.
-
-    Args:
-        table: with the new column.
-        rows_differ: whether other nodes have other rows of it.
-        has_rows: whether there are rows without a value.
-
-    Raises:
-        DdlNotSupportedError: the rows are different on each node.
-        ConflictError: others have added rows meanwhile.
-    """
-    if rows_differ:
-        raise DdlNotSupportedError(
-            f"new values for a column of {table.kind.value} table {table.name} cannot be computed in a cluster: each node has different rows",
-            hint="Add the column without a default, UPDATE the rows on each node, then SET DEFAULT.",
-        )
-    if has_rows:
-        raise ConflictError(
-            f"another transaction added rows to table {table.name} while the new column values were being computed",
-            hint="Run the transaction again.",
-            table=table.name,
-        )
+def rows_without_values(name: str) -> ConflictError:
+    """The error for rows that were added after the transaction had computed its values."""
+    return ConflictError(
+        f"another transaction added rows to table {name} while the new column values were being computed",
+        hint="Run the transaction again.",
+        table=name,
+    )
 
 
 def without_value(old: Table, new: Table, position: int) -> RowChange:

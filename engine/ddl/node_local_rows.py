@@ -105,6 +105,8 @@ def node_local_writes(prepared: "PreparedCommit", made: Dictionary, tables: Mapp
     changes: Changes = []
     for store, writes in prepared.local_changes:
         there = tables.get(store.definition.id)
+        if prepared.definitions is not None and store.definition.id in prepared.definitions.new_tables:
+            there = _created(store, prepared.definitions.base, made, tables)
         if there is store or store.definition.is_temporary:
             changes.append((store, writes))
         elif there is not None and prepared.definitions is not None:
@@ -114,6 +116,18 @@ def node_local_writes(prepared: "PreparedCommit", made: Dictionary, tables: Mapp
             else:
                 log.warning("table %s was altered: discarding %d changes of a commit", there.name, len(writes))
     return changes
+
+
+def _created(
+    store: "TableStore", base: Dictionary, made: Dictionary, tables: Mapping[int, "TableStore"]
+) -> "TableStore | None":
+    """The table that a commit has created. A snapshot does not tell its final id, so the name comes first."""
+    named = made.tables.get(store.name)
+    if named is not None and named.id >= store.definition.id and named.kind is store.kind:
+        return tables[named.id]
+    renamed = tables.get(store.definition.id)
+    is_new = renamed is not None and base.table_by_id(renamed.definition.id) is None
+    return renamed if renamed is not None and is_new and renamed.shape == store.shape else None
 
 
 def _may_be_renamed(old: Table, new: Table) -> bool:

@@ -1,10 +1,12 @@
 """Chooses the table locks of statements, as PostgreSQL does."""
 
+from collections import Counter
 from collections.abc import Collection
 from typing import Final
 
 from exdbsql.engine.ddl.definition_changes import is_same_table
 from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, StorageSetting, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
@@ -33,9 +35,7 @@ def locks_of_change(
             locks.add((dictionary.tables[key.parent].id, modes.ROW_SHARE_LOCK))
     parents, seen = [table.name] if deletes or assigned else [], {table.name}
     for parent in parents:
-        for child, key in (
-            (t, key) for t in dictionary.tables.values() for key in t.foreign_keys if key.parent == parent
-        ):
+        for child, key in dictionary.referencing(parent):
             if parent == table.name and not deletes and set(assigned or ()).isdisjoint(key.parent_columns):
                 continue
             acts = key.on_update not in _ONLY_CHECKS or (deletes and key.on_delete not in _ONLY_CHECKS)
@@ -81,40 +81,45 @@ def _mode_of(action: AlterAction) -> int:
 def implied_locks(before: Dictionary, made: Dictionary) -> dict[int, int]:
     """The lock modes by table id for all tables that DDL changes, and those that gain or lose a reference."""
     locks: dict[int, int] = {}
-    tables, old_indexes, indexes = (
-        {t.id: t for t in made.tables.values()},
-        before.indexes_by_table(),
-        made.indexes_by_table(),
-    )
-    for old in before.tables.values():
-        new = tables.get(old.id)
+    changed = changed_tables(before, made)
+    for old, new in changed:
+        if old is None:
+            continue
         if new is None or new.name != old.name or new.column_names != old.column_names:
             locks[old.id] = modes.ACCESS_EXCLUSIVE_LOCK
-        elif not is_same_table(old, new) or indexes[new.name] != old_indexes[old.name]:
+        elif not is_same_table(old, new) or made.indexes_of(new.name) != before.indexes_of(old.name):
             locks[old.id] = modes.SHARE_ROW_EXCLUSIVE_LOCK
-    had, has = _references(before), _references(made)
-    for references, mode in ((has - had, modes.SHARE_ROW_EXCLUSIVE_LOCK), (had - has, modes.ACCESS_EXCLUSIVE_LOCK)):
-        for _, parent in references:
-            if parent < before.next_table_id:
-                locks[parent] = max(locks.get(parent, 0), mode)
+    for old, new in changed:
+        had, has = _parents(before, old), _parents(made, new)
+        for parents, mode in ((has - had, modes.SHARE_ROW_EXCLUSIVE_LOCK), (had - has, modes.ACCESS_EXCLUSIVE_LOCK)):
+            for parent in parents:
+                if parent < before.next_table_id:
+                    locks[parent] = max(locks.get(parent, 0), mode)
     return locks
+
+
+def _parents(dictionary: Dictionary, table: Table | None) -> Counter[int]:
+    """How many foreign keys of a table reference each table, by id."""
+    return Counter(dictionary.tables[key.parent].id for key in (table.foreign_keys if table else ()))
 
 
 def name_locks(before: Dictionary, made: Dictionary) -> dict[str, int]:
     """The lock modes by name for new relations, for changed types, and for the types of changed tables."""
-    changed = [table for name, table in made.tables.items() if before.tables.get(name) != table]
+    changed = [new for old, new in changed_tables(before, made) if new is not None and new != old]
     types = [column.domain or column.type.element or column.type for table in changed for column in table.columns]
+    names = [
+        *(name for table in changed for name in (table.name, *(key.name for key in table.unique_keys))),
+        *before.indexes.changed_keys(made.indexes),
+        *before.sequences.changed_keys(made.sequences),
+        *before.views.changed_keys(made.views),
+    ]
+    known, now = before.relation_names(), made.relation_names()
     return {
         **{f"type {kind.name}": modes.SHARED for kind in types if kind.name in before.types},
-        **{f"type {name}": modes.EXCLUSIVE for name, kind in before.types.items() if made.types.get(name) != kind},
-        **{f"relation {name}": modes.EXCLUSIVE for name in made.relation_names() - before.relation_names()},
+        **{
+            f"type {name}": modes.EXCLUSIVE
+            for name in before.types.changed_keys(made.types)
+            if name in before.types and made.types.get(name) != before.types[name]
+        },
+        **{f"relation {name}": modes.EXCLUSIVE for name in names if name in now and name not in known},
     }
-
-
-def _references(dictionary: Dictionary) -> set[tuple[tuple[int, int], int]]:
-    """Each foreign key, as its table and its number among those to the same table, and the referenced table."""
-    found = set()
-    for table in dictionary.tables.values():
-        parents = [dictionary.tables[key.parent].id for key in table.foreign_keys]
-        found |= {((table.id, parents[:at].count(parent)), parent) for at, parent in enumerate(parents)}
-    return found

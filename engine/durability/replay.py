@@ -4,19 +4,21 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
+from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl.ddl_commits import prepare_with_ddl_again
-from exdbsql.engine.ddl.definitions import install_schema_change, prepare_schema_change
+from exdbsql.engine.ddl.definitions import install_schema_change
+from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import KeyDots, StoreDots
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
+from exdbsql.engine.txn.foreign_key_checks import Written
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet, key_from_wire, rows_by_key
-from exdbsql.schema.base.coercion_rules import under_rules_of
 from exdbsql.schema.base.steps import run_steps
-from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
@@ -29,7 +31,8 @@ class Replay:
         self._kinds: Mapping[str, Callable[..., None]] = {
             "row": self._row,
             "rows": self._rows,
-            "ddl": self._ddl,
+            "resolved": self._resolved,
+            "ddl": self._text,
             "sequence": self._sequence,
             "tombstones": self._tombstones,
             "shipped": self._shipped,
@@ -52,21 +55,24 @@ class Replay:
                 f"cannot apply a log record: {type(problem).__name__} {problem}", sqlstate=DATA_CORRUPTED
             ) from problem
 
-    def prepare(self, changes: Sequence[Any], texts: Sequence[str] = ()) -> PreparedCommit | None:
+    def prepare(self, changes: Sequence[Any], ddl: bytes | Sequence[str] = ()) -> PreparedCommit | None:
         """Restore the reservations of an in-doubt commit.
 
         Args:
             changes: what it changes of node-local tables.
-            texts: its DDL; the changes are of tables as that makes them.
+            ddl: its DDL, resolved or as statements; the changes are of tables as that makes them.
 
         Returns:
             None if its DDL does not fit: others have changed the definitions first, so it is aborted.
         """
         database = self._database
         with database.commit_lock:
-            if texts:
-                written = {table_id: rows_by_key(keys, rows) for table_id, keys, rows in changes}
-                return with_room(partial(prepare_with_ddl_again, database, texts, written))
+            if isinstance(ddl, bytes):
+                return with_room(
+                    lambda: prepare_with_ddl_again(database, ResolvedDdl.from_bytes(ddl), _written(changes))
+                )
+            if ddl:
+                return with_room(partial(text_ddl.prepare_again, database, ddl, _written(changes)))
             made = self._changes(changes)
             prepared = PreparedCommit(WriteSet(0, ()), made)
             prepared.reserved_in = reserve(made, prepared, database.links)
@@ -83,21 +89,18 @@ class Replay:
         for table_id, vector, floor, gone in merges:
             take_in(self._store(table_id).distributed, dict(vector), dict(floor), [key_from_wire(key) for key in gone])
 
-    def _ddl(
-        self,
-        _: int,
-        texts: Sequence[str],
-        sequences: Sequence[tuple[int, int]],
-        changes: Sequence[Any],
-        dots: Sequence[Any],
-    ) -> None:
+    def _resolved(self, _: int, resolved: bytes, changes: Sequence[Any], dots: Sequence[Any]) -> None:
         database = self._database
-        written = {table_id: rows_by_key(keys, rows) for table_id, keys, rows in changes}
         with database.commit_lock:
-            statements = under_rules_of(texts, parse_ddl, "\n;\n".join(texts), database.dictionary.types)
-            schema_change = under_rules_of(texts, prepare_schema_change, database, statements, written=written)
-            schema_change.moved_sequences = dict(sequences)
-            under_rules_of(texts, install_schema_change, database, schema_change)
+            schema_change = prepare_schema_change(database, ResolvedDdl.from_bytes(resolved), _written(changes))
+            install_schema_change(database, schema_change)
+        self._publish(self._changes(changes), self._dots(dots))
+
+    def _text(
+        self, _: int, texts: Sequence[str], sequences: Sequence[Any], changes: Sequence[Any], dots: Sequence[Any]
+    ) -> None:
+        with self._database.commit_lock:
+            text_ddl.replay_record(self._database, texts, sequences, _written(changes))
         self._publish(self._changes(changes), self._dots(dots))
 
     def _sequence(self, sequence_id: int, upcoming: int) -> None:
@@ -135,3 +138,7 @@ class Replay:
         with database.commit_lock:
             database.publish(changes, database.head[1], dots)
             database.prune_locked()
+
+
+def _written(changes: Sequence[Any]) -> Written:
+    return {table_id: rows_by_key(keys, rows) for table_id, keys, rows in changes}

@@ -2,12 +2,11 @@
 applies them.
 
 A change is logged before it is published. DML is logged as rows, because statements may be nondeterministic. DDL is
-logged as text, with its volatile values stored as rows (:mod:`exdbsql.engine.ddl.new_columns`). Each record is one
-atomic transaction::
+logged as its result (:mod:`exdbsql.engine.txn.resolved_ddl`). Each record is one atomic transaction::
 
     ["row", position, table id, key, row]                       a single-row commit
     ["rows", position, changes, dots, merges]                   a commit or a completed exchange
-    ["ddl", position, statements, sequences, changes, dots]     DDL and the rows of its transaction
+    ["resolved", position, resolved DDL, changes, dots]         DDL and the rows of its transaction
     ["sequence", id, next value]
     ["tombstones", position, table id, vector]                  removal of the covered tombstones
     ["shipped", position, operation, source, tables]            a prepared exchange
@@ -27,7 +26,6 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, StoreDots, merged
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.schema.base.coercion_rules import marked
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -91,16 +89,10 @@ class Redo:
             self._write(["rows", position, changes_to_wire(kept), _dots(dots), more])
         return True
 
-    def definitions(
-        self, texts: Sequence[str], sequences: Mapping[int, int], changes: LoggedChanges, dots: Sequence[StoreDots]
-    ) -> bool:
-        """Log DDL and its rows, unless the replicated log stores them. Return True, like `rows`."""
-        if not self._database.in_cluster:
-            kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
-            position = self._database.head[1]
-            self._write(
-                ["ddl", position, list(map(marked, texts)), _pairs(sequences), changes_to_wire(kept), _dots(dots)]
-            )
+    def definitions(self, resolved: bytes, changes: LoggedChanges, dots: Sequence[StoreDots]) -> bool:
+        """Log DDL and its rows, which have the final ids of their tables. Return True, like `rows`."""
+        kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
+        self._write(["resolved", self._database.head[1], resolved, changes_to_wire(kept), _dots(dots)])
         return True
 
     def sequence(self, sequence_id: int, upcoming: int) -> None:

@@ -1,18 +1,24 @@
 """The catalogs that a transaction sees: its uncommitted DDL and the temporary tables of its session."""
 
-from collections.abc import Mapping
+from collections import ChainMap
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force, table_of
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
+from exdbsql.engine.txn.altered_table import AlteredTable
+from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
 from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
 )
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Table
+
+K = TypeVar("K")
+V = TypeVar("V")
 
 _FIRST_ID: Final = -(2**62)
 NO_DEFINITIONS: Final = Dictionary(next_table_id=_FIRST_ID)
@@ -20,7 +26,7 @@ NO_DEFINITIONS: Final = Dictionary(next_table_id=_FIRST_ID)
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One statement, and the text that replicates it."""
+    """One statement, and its text for a cluster that has not reached feature level 2."""
 
     statement: DdlStatement
     text: str
@@ -30,42 +36,128 @@ class Step:
 class PrivateCatalog:
     """The immutable :class:`~exdbsql.engine.mvcc.catalog.Catalog` of a transaction that has executed DDL.
 
+    `tables` and `links` fill an altered table before they hand it out. The other attributes do not.
+
     Attributes:
         base: the dictionary before the first statement.
         dictionary: the dictionary after the last statement.
-        tables: the tables by name. Unchanged ones are shared with the database.
+        shared: the tables of `base`, by id.
+        own: the created and altered tables, by id.
+        altered: how the altered tables derive from committed ones, by id.
         steps: the statements, in order.
-        copied: maps private tables to their originals.
         reshaped: the originals whose name or columns have changed, and whether more than added columns.
-        links: the foreign keys between the tables.
+        graph: the foreign keys between the tables.
         own_sequences: the ids of created or restarted sequences, which are private.
-        sequence_values: the positions of those sequences.
+        restarted: the value at which RESTART has left a sequence, by id.
+        sequence_values: the positions of the private sequences.
     """
 
     base: Dictionary
     dictionary: Dictionary
-    tables: Mapping[str, TableStore]
+    shared: Mapping[int, TableStore] = field(default_factory=dict)
+    own: Mapping[int, TableStore] = field(default_factory=dict)
+    altered: Mapping[int, AlteredTable] = field(default_factory=dict)
     steps: tuple[Step, ...] = ()
-    copied: Mapping[TableStore, TableStore] = field(default_factory=dict)
     reshaped: Mapping[TableStore, bool] = field(default_factory=dict)
-    links: ForeignKeyGraph = NO_LINKS
+    graph: ForeignKeyGraph = NO_LINKS
     own_sequences: frozenset[int] = frozenset()
+    restarted: Mapping[int, int] = field(default_factory=dict)
     sequence_values: SequenceValues = field(default_factory=SequenceValues)
+
+    @property
+    def tables(self) -> Mapping[str, TableStore]:
+        """The tables by name. Unchanged ones are shared with the database."""
+        return _PrivateTables(self)
+
+    @property
+    def links(self) -> ForeignKeyGraph:
+        """The foreign keys between the tables."""
+        if not (self.altered and self.graph):
+            return self.graph
+        return ForeignKeyGraph(_PrivateLinks(self, self.graph.outgoing), _PrivateLinks(self, self.graph.incoming))
+
+    @property
+    def origins(self) -> list[TableStore]:
+        """The committed tables that it has altered."""
+        return [altered.origin for altered in self.altered.values()]
 
     @property
     def moved_sequences(self) -> dict[int, int]:
         """The next value of each private sequence, by id."""
-        ids = {sequence.id for sequence in self.dictionary.sequences.values()} & self.own_sequences
-        return {one: upcoming for one, upcoming in self.sequence_values.upcoming.items() if one in ids}
+        return {
+            one: upcoming
+            for one, upcoming in self.sequence_values.upcoming.items()
+            if one in self.own_sequences and self.dictionary.sequence_by_id(one) is not None
+        }
 
     def table(self, name: str) -> TableStore:
         """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
 
+    def store_of(self, table: Table) -> TableStore:
+        """The store of one of its tables."""
+        return self.own.get(table.id) or self.shared[table.id]
+
+    def filled(self, table_id: int) -> TableStore:
+        """The store of one of its tables, ready for statements."""
+        altered = self.altered.get(table_id)
+        return (self.own.get(table_id) or self.shared[table_id]) if altered is None else altered.filled()
+
+    def has_store(self, store: TableStore) -> bool:
+        """Whether this is one of its tables."""
+        table = self.dictionary.table_by_id(store.definition.id)
+        return table is not None and self.store_of(table) is store
+
+    def origin_of(self, store: TableStore) -> TableStore:
+        """The committed table from which a private one derives, or else `store`."""
+        altered = None if store.changed_at else self.altered.get(store.definition.id)
+        return store if altered is None else altered.origin
+
     @property
     def in_force(self) -> "PrivateCatalog":
         """This value, which never changes."""
         return self
+
+
+class _PrivateTables(Mapping[str, TableStore]):
+    def __init__(self, catalog: PrivateCatalog) -> None:
+        self._catalog = catalog
+        self._tables = catalog.dictionary.tables
+
+    def __getitem__(self, name: str) -> TableStore:
+        return self._catalog.filled(self._tables[name].id)
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._tables
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._tables)
+
+    def __len__(self) -> int:
+        return len(self._tables)
+
+
+class _PrivateLinks(Mapping[TableStore, tuple[Reference, ...]]):
+    def __init__(self, catalog: PrivateCatalog, references: Mapping[TableStore, tuple[Reference, ...]]) -> None:
+        self._altered = catalog.altered
+        self._references = references
+
+    def __getitem__(self, store: TableStore) -> tuple[Reference, ...]:
+        references = self._references[store]
+        for reference in references:
+            for end in (reference.child, reference.parent):
+                if end.definition.id in self._altered:
+                    self._altered[end.definition.id].filled()
+        return references
+
+    def __contains__(self, store: object) -> bool:
+        return store in self._references
+
+    def __iter__(self) -> Iterator[TableStore]:
+        return iter(self._references)
+
+    def __len__(self) -> int:
+        return len(self._references)
 
 
 class CatalogWithForeignKeys(Catalog, Protocol):
@@ -79,7 +171,7 @@ class CatalogWithForeignKeys(Catalog, Protocol):
 
 def no_temporary_tables() -> PrivateCatalog:
     """Return the empty temporary catalog of a new session."""
-    return PrivateCatalog(NO_DEFINITIONS, NO_DEFINITIONS, {})
+    return PrivateCatalog(NO_DEFINITIONS, NO_DEFINITIONS)
 
 
 class SessionCatalog:
@@ -103,7 +195,7 @@ class SessionCatalog:
             return None
         seen, both = self._seen
         if below is not seen:
-            tables = {**below.tables, **self._temporary.tables}
+            tables = _over(self._temporary.tables, below.tables)
             both = Definitions(merged_dictionary(below.dictionary, self._temporary.dictionary), tables)
             self._seen = below, both
         return both
@@ -132,4 +224,8 @@ def both_links(below: ForeignKeyGraph, temporary: ForeignKeyGraph) -> ForeignKey
     """The foreign keys of permanent and of temporary tables; none goes from the one to the other."""
     if not temporary:
         return below
-    return ForeignKeyGraph({**below.outgoing, **temporary.outgoing}, {**below.incoming, **temporary.incoming})
+    return ForeignKeyGraph(_over(temporary.outgoing, below.outgoing), _over(temporary.incoming, below.incoming))
+
+
+def _over(upper: Mapping[K, V], lower: Mapping[K, V]) -> Mapping[K, V]:
+    return ChainMap(upper, lower)  # type: ignore[arg-type]  # it is never changed

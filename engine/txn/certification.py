@@ -45,6 +45,9 @@ WINDOW: Final = 100_000
 SPARE: Final = 1_000_000
 """Keys that may be remembered besides those that have to be, before the memory is gone through."""
 
+REWRITTEN: Final[Key] = ()
+"""No row has this key. The history records it as changed when DDL replaces the rows of a table (R14)."""
+
 _first: Final = itemgetter(0)
 
 Touched = dict[Key, tuple[int, int]]
@@ -117,6 +120,10 @@ class CertificationHistory:
                 return True
         return len(self.entries) > most
 
+    def has_changed(self, table_id: int, position: int) -> bool:
+        """Whether an entry above `position`, which is within the window, has changed or replaced rows of the table."""
+        return next(self.changed_since(table_id, position), None) is not None
+
     def changed_since(self, table_id: int, position: int) -> Iterator[tuple[int, Iterable[Key]]]:
         """(origin node, keys of the table) of entries above `position`, newest first."""
         for changed_at, origin, changed_table, _, keys in reversed(self.entries):
@@ -170,7 +177,7 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
     if write_set.snapshot_position >= position:
         return ProtocolError(f"a transaction at log position {position} read position {write_set.snapshot_position}")
     if write_set.snapshot_position < position - WINDOW:
-        return _too_old(position, write_set.snapshot_position)
+        return too_old(position, write_set.snapshot_position)
     conflict: Error | None = None
     for table_reads in write_set.read_set:
         conflict = certify_reads(
@@ -237,7 +244,8 @@ def resolve(database: CertifiedTables, write_set: WriteSet) -> list[tuple[TableS
     return [(database.tables_by_id[table.table_id], table.rows) for table in write_set.tables]
 
 
-def _too_old(position: int, snapshot_position: int) -> ConflictError:
+def too_old(position: int, snapshot_position: int) -> ConflictError:
+    """The error for a snapshot outside the history."""
     return ConflictError(
         f"snapshot too old: it was taken at log position {snapshot_position} and committed at {position}, "
         f"more than {WINDOW} later",

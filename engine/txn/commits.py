@@ -7,8 +7,8 @@ A commit that uses the replicated log is prepared first. Preparation validates i
 DISTRIBUTED tables. Certification cannot see those rows, so they must not change before the outcome arrives (R1).
 """
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -17,6 +17,7 @@ from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet
@@ -29,20 +30,25 @@ Changes = list[tuple[TableStore, Mapping[Key, Row | None]]]
 
 @dataclass(frozen=True, slots=True)
 class DefinitionChange:
-    """The DDL of a transaction, as proposed to the replicated log.
+    """The DDL of a commit that awaits its outcome.
 
     Attributes:
-        base: the fingerprint of the starting dictionary, or "" if any dictionary that accepts the statements is
-            allowed.
-        texts: the statements, in order.
-        sequences: the next value of each created or restarted sequence, by id.
+        resolved: the result of the statements, or None if the log gets their texts.
+        base: the starting dictionary.
         made: the resulting dictionary, to which the node-local writes refer.
+        new_tables: the ids of created tables. The entry may give them others.
+        texts: the statements, in order, for a cluster that has not reached feature level 2.
+        sequences: with `texts`, the next value of each created or restarted sequence, by id.
+        renumber: tells the session the final ids of its new sequences.
     """
 
-    base: str
-    texts: tuple[str, ...]
-    sequences: Mapping[int, int]
+    resolved: ResolvedDdl | None
+    base: Dictionary
     made: Dictionary
+    new_tables: Collection[int] = ()
+    texts: tuple[str, ...] = ()
+    sequences: Mapping[int, int] = field(default_factory=dict)
+    renumber: Callable[[dict[int, int]], None] | None = None
 
 
 class PreparedCommit:
@@ -196,13 +202,13 @@ def changes_of(transaction: Transaction) -> Changes:
 
 def _in_remaining_tables(written: Changes, transaction: Transaction) -> Changes:
     catalog, temporary = transaction.catalog, transaction.temporary
-    own = set() if temporary is None else set(temporary.tables.values())
-    kept = None if catalog is None else set(catalog.tables.values())
-    return [
-        change
-        for change in written
-        if (change[0] in own if change[0].definition.is_temporary else kept is None or change[0] in kept)
-    ]
+
+    def remains(store: TableStore) -> bool:
+        if store.definition.is_temporary:
+            return temporary is not None and temporary.has_store(store)
+        return catalog is None or catalog.has_store(store)
+
+    return [change for change in written if remains(change[0])]
 
 
 def split_by_kind(changes: Changes) -> tuple[Changes, Changes]:

@@ -58,7 +58,10 @@ def reference_violation(
 
 
 def links_to_recheck(
-    links: ForeignKeyGraph, before: Mapping[int, TableStore], has_changed: Callable[[TableStore], bool]
+    links: ForeignKeyGraph,
+    written: Sequence[TableStore],
+    before: Mapping[int, TableStore],
+    has_changed: Callable[[TableStore], bool],
 ) -> ForeignKeyGraph:
     """The foreign keys that the commit of a transaction with DDL checks again.
 
@@ -68,6 +71,7 @@ def links_to_recheck(
 
     Args:
         links: the foreign keys after the DDL.
+        written: the tables that the transaction has written to.
         before: the tables before the DDL, by id.
         has_changed: whether one of those tables was changed after the transaction's snapshot.
     """
@@ -82,8 +86,8 @@ def links_to_recheck(
         return existed and (has_changed(child) or has_changed(parent))
 
     return ForeignKeyGraph(
-        {store: tuple(filter(is_needed, found)) for store, found in links.outgoing.items()},
-        {store: tuple(filter(is_needed, found)) for store, found in links.incoming.items()},
+        {store: tuple(filter(is_needed, links.outgoing.get(store, ()))) for store in written},
+        {store: tuple(filter(is_needed, links.incoming.get(store, ()))) for store in written},
     )
 
 

@@ -1,15 +1,16 @@
 """The foreign key graph, and lookups of referenced and referencing rows.
 
-`ForeignKeyGraph` is rebuilt whenever the dictionary or its tables are replaced. Statement checks are in
+DDL replaces the `ForeignKeyGraph`, and keeps the references between untouched tables. Statement checks are in
 :mod:`exdbsql.engine.txn.foreign_key_actions`, and commit checks in :mod:`exdbsql.engine.txn.foreign_key_checks`.
 
 Both tables of a foreign key must be of the same kind. A node that deletes a replicated row cannot know whether a LOCAL
 row on another node references it.
 """
 
+from bisect import insort
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.index import Index
@@ -53,6 +54,7 @@ class Reference:
     Attributes:
         key: its definition.
         child, parent: the referencing and the referenced table.
+        child_name: orders the references to a table, identically on every node.
         child_value, parent_value: read the value from a row of the one and of the other.
         parents: the unique index that finds the referenced row.
         children: an index that finds the referencing rows, or None.
@@ -62,6 +64,7 @@ class Reference:
     key: ForeignKey
     child: TableStore
     parent: TableStore
+    child_name: str
     child_positions: tuple[int, ...]
     parent_positions: tuple[int, ...]
     child_value: Callable[[Row], Value]
@@ -221,30 +224,75 @@ class ForeignKeyGraph:
 NO_LINKS: Final = ForeignKeyGraph()
 
 
-def foreign_key_graph(
+def relinked(
+    links: ForeignKeyGraph,
     dictionary: Dictionary,
-    tables: Mapping[str, TableStore],
+    replaced: Iterable[tuple[TableStore | None, Table | None]],
+    store_of: Callable[[Table], TableStore],
     indexes: Mapping[TableStore, Mapping[str, Index]] | None = None,
 ) -> ForeignKeyGraph:
-    """Build the foreign key graph.
+    """The graph after DDL. Only the references from and to the changed tables are made again.
 
     Args:
-        dictionary: names them.
-        tables: by name.
+        links: the graph before.
+        dictionary: the definitions afterwards.
+        replaced: the former store and the new definition of each changed table. None where it is created or dropped.
+        store_of: finds the store that a table has afterwards.
         indexes: those that tables will have, where they do not have them yet.
+
+    Raises:
+        ProgrammingError: 42830, a foreign key connects tables of different kinds.
     """
-    if not any(table.foreign_keys for table in dictionary.tables.values()):
-        return NO_LINKS
-    outgoing: dict[TableStore, tuple[Reference, ...]] = {}
-    incoming: dict[TableStore, tuple[Reference, ...]] = {}
     known = indexes or {}
-    for _, table in sorted(dictionary.tables.items()):  # in the same order on every node
+    stale, children = _affected(links, dictionary, replaced, store_of, known)
+    if not stale and not children:
+        return links
+    outgoing, incoming = dict(links.outgoing), dict(links.incoming)
+    gone = {reference for store in stale for reference in outgoing.pop(store, ())}
+    listed = {parent: [one for one in incoming[parent] if one not in gone] for parent in {one.parent for one in gone}}
+    for table in children.values():
+        child = store_of(table)
         for key in table.foreign_keys:
-            child, parent = tables[table.name], tables[key.parent]
-            made = _reference(key, table, child, dictionary.tables[key.parent], parent, known)
+            parent_table = dictionary.tables[key.parent]
+            parent = store_of(parent_table)
+            made = _reference(key, table, child, parent_table, parent, known)
             outgoing[child] = (*outgoing.get(child, ()), made)
-            incoming[parent] = (*incoming.get(parent, ()), made)
+            if parent not in listed:
+                listed[parent] = list(incoming.get(parent, ()))
+            insort(listed[parent], made, key=attrgetter("child_name"))
+    for parent, references in listed.items():
+        if references:
+            incoming[parent] = tuple(references)
+        else:
+            del incoming[parent]
     return ForeignKeyGraph(outgoing, incoming)
+
+
+def _affected(
+    links: ForeignKeyGraph,
+    dictionary: Dictionary,
+    replaced: Iterable[tuple[TableStore | None, Table | None]],
+    store_of: Callable[[Table], TableStore],
+    indexes: Mapping[TableStore, Mapping[str, Index]],
+) -> tuple[set[TableStore], dict[int, Table]]:
+    """The stores whose references are outdated, and the tables that need new ones, by id."""
+    stale: set[TableStore] = set()
+    children: dict[int, Table] = {}
+    for old, table in replaced:
+        if table is not None and table.foreign_keys:
+            children[table.id] = table
+        if old is None:
+            continue
+        if old in links.outgoing:
+            stale.add(old)
+        is_kept = table is not None and store_of(table) is old
+        usable = (old.primary, *indexes.get(old, old.indexes).values()) if is_kept else ()
+        for reference in links.incoming.get(old, ()):
+            if reference.parents.index not in usable:
+                stale.add(reference.child)
+                if (child := dictionary.table_by_id(reference.child.definition.id)) is not None:
+                    children[child.id] = child
+    return stale, children
 
 
 def _reference(
@@ -271,6 +319,7 @@ def _reference(
         key,
         child,
         parent,
+        child_table.name,
         child_positions,
         parent_positions,
         value_reader(child_positions, _may_be_nan(child_table, child_positions)),

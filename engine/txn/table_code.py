@@ -5,7 +5,7 @@ A failed proof is not a violation. It selects the complete checks in :mod:`.cons
 and :mod:`.foreign_key_checks`, which allow transient duplicates, run referential actions and report errors.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
@@ -69,24 +69,41 @@ _PRIVATE_TABLE: Final = TableCode()
 
 
 class SchemaCode(dict[TableStore, TableCode]):
-    """The checks of the committed tables, generated on first use. DDL replaces the whole mapping.
+    """The checks of the committed tables, generated on first use. DDL replaces the mapping by `after`.
 
     Attributes:
         has_deferrable: whether a constraint may be unchecked until the commit.
     """
 
-    __slots__ = ("_links", "_stores", "has_deferrable")
+    __slots__ = ("_deferrable", "_links", "_stores", "has_deferrable")
 
-    def __init__(self, tables: Mapping[str, TableStore], links: ForeignKeyGraph) -> None:
-        self._stores = frozenset(tables.values())
+    def __init__(
+        self, stores: Mapping[int, TableStore], links: ForeignKeyGraph, deferrable: frozenset[int] = frozenset()
+    ) -> None:
+        self._stores = stores
         self._links = links
-        self.has_deferrable = any(
-            store.deferrable_keys or any(key.deferrable for key in store.definition.foreign_keys)
-            for store in self._stores
-        )
+        self._deferrable = deferrable
+        self.has_deferrable = bool(deferrable)
+
+    def after(self, stores: Mapping[int, TableStore], links: ForeignKeyGraph, touched: Collection[int]) -> "SchemaCode":
+        """The checks after DDL on the tables with the ids `touched`. Tables without a foreign key to those keep theirs."""
+        deferring = {one for one in touched if one in stores and _has_deferrable(stores[one])}
+        ended = {one for one in touched if one in self._deferrable and one not in deferring}
+        deferrable = self._deferrable
+        if ended or not deferring <= deferrable:
+            deferrable = (deferrable - ended if ended else deferrable) | deferring
+        code = SchemaCode(stores, links, deferrable)
+        code.update(self)
+        for known, graph in ((self._stores, self._links), (stores, links)):
+            for store in filter(None, map(known.get, touched)):
+                code.pop(store, None)
+                for reference in (*graph.outgoing.get(store, ()), *graph.incoming.get(store, ())):
+                    code.pop(reference.child, None)
+                    code.pop(reference.parent, None)
+        return code
 
     def __missing__(self, store: TableStore) -> TableCode:
-        if store not in self._stores:
+        if self._stores.get(store.definition.id) is not store:
             return _PRIVATE_TABLE
         code = self[store] = _Generator(store, self._links).code()
         return code
@@ -101,6 +118,10 @@ class SchemaCode(dict[TableStore, TableCode]):
         except Error:  # an index expression failed
             return False
         return True
+
+
+def _has_deferrable(store: TableStore) -> bool:
+    return bool(store.deferrable_keys) or any(key.deferrable for key in store.definition.foreign_keys)
 
 
 def free_columns(store: TableStore) -> frozenset[int]:

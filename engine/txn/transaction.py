@@ -402,11 +402,10 @@ class Transaction(Reads):
         """Drop what was written to tables that nobody else has ever seen and that are not in `catalog`: their DDL is
         undone.
         """
-        kept = set() if catalog is None else set(catalog.tables.values())
         self.by_table = {
             store: overlay
             for store, overlay in self.by_table.items()
-            if store.changed_at > 0 or store.definition.is_temporary or store in kept
+            if store.changed_at > 0 or store.definition.is_temporary or (catalog and catalog.has_store(store))
         }
 
     def _undo_to(self, length: int) -> None:
@@ -499,7 +498,7 @@ class Transaction(Reads):
 
         Args:
             statement: what to do.
-            text: the statement's text, for the log of a cluster.
+            text: the statement's text, for a cluster that has not reached feature level 2.
 
         Raises:
             ProgrammingError: the statement does not fit the dictionary.
@@ -520,6 +519,11 @@ class Transaction(Reads):
         """Whether other transactions know a table, or the one that it was copied from."""
         table = store.definition
         return not table.is_temporary and (self.catalog is None or table.id < self.catalog.base.next_table_id)
+
+    def committed_tables(self, stores: Iterable[TableStore]) -> set[TableStore]:
+        """The tables that other transactions know in the place of these."""
+        catalog = self.catalog
+        return {store if catalog is None else catalog.origin_of(store) for store in stores if self.is_shared(store)}
 
     def note_reads(self, names: Iterable[str]) -> None:
         """Record the tables of a statement; see `replaced_tables`."""
@@ -592,7 +596,7 @@ class Transaction(Reads):
             self._move_snapshot()
             return
         with database.commit_lock:  # no commit may slip in between the check and the new snapshot
-            copied = () if self.catalog is None else self.catalog.copied.values()
+            copied = () if self.catalog is None else self.catalog.origins
             if any(
                 origin.dropped or origin.changed_at > self.snapshot for origin in (*copied, *self.replaced_tables())
             ):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from exdbsql.schema.model.search_path import Names
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from exdbsql.commands.declared_cursors import OpenCursor
     from exdbsql.commands.prepared import Prepare
     from exdbsql.commands.settings import Settings
-    from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
+    from exdbsql.commands.statement_cache import PlannedStatement, StatementCache
     from exdbsql.common.result import Answer, Parameters
     from exdbsql.engine.database import Database as Engine
     from exdbsql.engine.mvcc.catalog import Catalog
@@ -222,9 +222,6 @@ class CommandSession(Protocol):
     def lock_tables(self, wanted: Mapping[int, int], names: Mapping[str, int] | None = None) -> None:
         """With waiting locks, lock tables by id, and relations and types by name."""
 
-    def commit_ddl(self, ddl: DdlText, tables: Collection[int]) -> None:
-        """Execute DDL on these tables as a transaction of its own."""
-
     def check_roles(self) -> object:
         """Raise an error if the session has lost its roles."""
 
@@ -261,6 +258,9 @@ class CommandDatabase(Protocol):
     statements: StatementCache
     replication: Replication | None
     backups: BackupSource
+
+    def catch_up(self) -> None:
+        """Wait until this node has applied what is committed on any node."""
 
     def require_quorum(self) -> None:
         """Raise an error if the node cannot write to replicated tables."""

@@ -1,21 +1,21 @@
 """Executes DDL: checks privileges, takes table locks, and runs the statement in or as a transaction."""
 
 from contextlib import suppress
+from functools import partial
 from itertools import pairwise
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.create_table_like import create_table_like
 from exdbsql.commands.statement_cache import DdlText
-from exdbsql.engine.ddl.new_columns import needs_transaction
 from exdbsql.engine.ddl.table_locks import implied_locks, name_locks, named_locks
-from exdbsql.engine.ddl.temporary import changes_used_type, for_temporary, split_drop
+from exdbsql.engine.ddl.temporary import for_temporary, split_drop
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import DataError, Error, NotSupportedError
+from exdbsql.schema.errors import ConflictError, DataError, Error, NotSupportedError
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDatabase,
@@ -31,7 +31,7 @@ from exdbsql.schema.model.ddl_statements import (
 
 
 def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
-    """Run a DDL statement. It raises what :meth:`Database.execute_ddl` raises."""
+    """Run a DDL statement. In autocommit it is a transaction like any other."""
     try:
         _execute(session, database, ddl)
     except DataError as error:
@@ -66,14 +66,29 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
         elif not isinstance(ddl.statement, NamespaceStatement):
             authorize_ddl(session.dictionary, ddl.statement)  # before any row is read, locked or logged
     database.require_quorum()
-    is_alone = session.block.autocommitting and not needs_transaction(ddl.statement, session.dictionary)
-    is_alone = is_alone and not changes_used_type(ddl.statement, session.block.temporary_catalog)
-    locks, names = _locks_of(session, ddl.statement) if session.coordination.waits or is_alone else ({}, {})
-    session.lock_tables(locks, names)
-    if is_alone:
-        session.commit_ddl(ddl, locks)
-    else:
-        session.perform(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
+    is_alone = session.block.autocommitting
+    if is_alone:  # the statement must see the definitions that other nodes have committed
+        database.catch_up()
+    if session.coordination.waits:
+        session.lock_tables(*_locks_of(session, ddl.statement))
+    session.perform(partial(_execute_alone if is_alone else _execute_in_block, ddl))
+
+
+def _execute_in_block(ddl: DdlText, transaction: Transaction) -> None:
+    transaction.execute_ddl(ddl.statement, ddl.text)
+
+
+def _execute_alone(ddl: DdlText, transaction: Transaction) -> None:
+    """Nothing depends on the snapshot yet, so the statement takes a new one if its table has just been altered."""
+    while True:
+        try:
+            transaction.execute_ddl(ddl.statement, ddl.text)
+            return
+        except ConflictError:
+            snapshot = transaction.snapshot
+            transaction.refresh()
+            if transaction.snapshot == snapshot:
+                raise
 
 
 def _drop_both_sorts(session: CommandSession, database: CommandDatabase, temporary: Drop, permanent: Drop) -> None:

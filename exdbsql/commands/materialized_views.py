@@ -83,13 +83,14 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
     transaction.below.access.require_owner(session.settings.current_user, ObjectKey("table", name))
     transaction.check_tables([name])
     rows = _query_rows(session, transaction, store.definition) if with_data else []
-    # Concurrent refreshes conflict on the rows that they delete. Without rows they must conflict on the definition.
-    for state in (False, with_data) if rows and not transaction.count(store) else (with_data,):
-        if store.definition.is_populated != state:
-            _execute(
-                session, transaction, f"ALTER MATERIALIZED VIEW {quote_name(name)} WITH {'' if state else 'NO '}DATA"
-            )
-            store = transaction.table(name)
+    # Concurrent refreshes conflict on the rows that they delete. Without rows they must conflict on the table.
+    if rows and not transaction.count(store):
+        transaction.emptied |= transaction.committed_tables([store])
+    if store.definition.is_populated != with_data:
+        _execute(
+            session, transaction, f"ALTER MATERIALIZED VIEW {quote_name(name)} WITH {'' if with_data else 'NO '}DATA"
+        )
+        store = transaction.table(name)
     try:
         for key, _ in transaction.items(store):
             transaction.delete(store, key)

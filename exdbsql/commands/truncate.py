@@ -54,8 +54,7 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
     stores = [transaction.table(name) for name in names]
     transaction.check_tables(names)
     if not session.block.autocommitting:  # alone, it may as well precede a concurrent insert
-        copied = {} if transaction.catalog is None else transaction.catalog.copied
-        emptied = {copied.get(store, store) for store in stores if transaction.is_shared(store)}
+        emptied = transaction.committed_tables(stores)
         if transaction.has_writes and not (transaction.takes_locks or transaction.has_one_snapshot):
             for store in emptied - transaction.emptied:  # an earlier statement may have copied its rows
                 if store.changed_at > transaction.first_snapshot:
@@ -91,13 +90,12 @@ def named_table(tables: Mapping[str, TableStore], name: str) -> TableStore | Non
 
 
 def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, cascade: bool) -> None:
-    definitions = session.dictionary.tables
     waiting = list(stores)
     while waiting:
         parent = waiting.pop()
-        for child in session.tables.values():
-            is_related = child.definition.is_temporary == parent.definition.is_temporary and child not in stores
-            if not (is_related and any(key.parent == parent.name for key in definitions[child.name].foreign_keys)):
+        for table, _ in session.dictionary.referencing(parent.name):
+            child = session.tables[table.name]
+            if table.is_temporary != parent.definition.is_temporary or child in stores:
                 continue
             if not cascade:
                 raise NotSupportedError(
@@ -109,10 +107,10 @@ def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, c
 
 
 def _restart(transaction: Transaction, names: set[str], user: str) -> None:
-    for name, sequence in sorted(transaction.dictionary.sequences.items()):
-        if sequence.owned_by is not None and sequence.owned_by[0] in names:
-            statement = AlterSequence(name, SequenceOptions(restart=True))
-            ddl = DdlText(f"ALTER SEQUENCE {quote_name(name)} RESTART", statement)
-            if sequence.id > 0:
-                ddl = ddl.executed_by(user)
-            transaction.execute_ddl(ddl.statement, ddl.text)
+    dictionary = transaction.dictionary
+    for sequence in sorted((one for name in names for one in dictionary.sequences_of(name)), key=lambda one: one.name):
+        statement = AlterSequence(sequence.name, SequenceOptions(restart=True))
+        ddl = DdlText(f"ALTER SEQUENCE {quote_name(sequence.name)} RESTART", statement)
+        if sequence.id > 0:
+            ddl = ddl.executed_by(user)
+        transaction.execute_ddl(ddl.statement, ddl.text)

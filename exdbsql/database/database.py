@@ -28,7 +28,7 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, rules_version
 from exdbsql.schema.base.locks import new_reentrant_lock
-from exdbsql.schema.errors import IntegrityError, InterfaceError
+from exdbsql.schema.errors import ConflictError, IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -196,6 +196,8 @@ class Database:
             raise
         if self.storage is not None:
             self.storage.settle(wait=sync)
+        if transaction.catalog is not None:
+            self.statements.forget()
 
     def _flush(self, sync: bool) -> None:
         if self.storage is not None:
@@ -271,15 +273,24 @@ class Database:
             IntegrityError: existing rows violate a new unique index.
             Error: a cluster error, as for a commit.
         """
-        if self.replication is None:
-            self.engine.execute_ddl(ddl.statement, ddl.text)
-        else:
-            self.engine.check_ddl_growth(ddl.statement)
-            self._admit_ddl(ddl.text, ddl.statement, self.dictionary)
-            self.replication.execute_ddl(ddl.text)
-        if self.storage is not None:
-            self.storage.settle()
-        self.statements.forget()
+        self.catch_up()
+        while True:
+            transaction = self.engine.begin()
+            try:
+                transaction.execute_ddl(ddl.statement, ddl.text)
+                self.commit(transaction)
+                return
+            except ConflictError:
+                if self.engine.head[0] == transaction.snapshot:
+                    raise
+            finally:
+                transaction.end()
+
+    def catch_up(self) -> None:
+        """Wait until this node has applied what is committed on any node. It raises what `require_quorum` raises."""
+        if self.replication is not None:
+            self.replication.require_quorum()
+            self.replication.read_mark()
 
     # --- the end -----------------------------------------------------------------------------------------------------
 

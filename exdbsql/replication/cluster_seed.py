@@ -1,25 +1,27 @@
 """How a new cluster commits its seed data exactly once.
 
 While the log has no command, a node with seed data does not become ready and proposes the data as one transaction.
-Several nodes may do so, each with its own values for now() and random(). The transaction creates and drops a sequence,
-which uses up an object id and so changes the fingerprint of the dictionary. Every later proposal carries the original
-fingerprint and fails certification.
+Several nodes may do so, each with its own values for now() and random(). The entry commits only as the first command of
+the log, so every later proposal fails certification.
 """
 
+from dataclasses import replace
 from typing import Final
 
+from exdbsql.cluster.features import LEVEL_2_DDL
 from exdbsql.cluster.host.node import COMMAND_LIMIT
+from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.ddl_commits import fingerprint
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import write_set_of
 from exdbsql.replication import commit_ids
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema import sqlstate
-from exdbsql.schema.ddl.access import restore_sql
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.access import INITIAL_ACCESS
+from exdbsql.schema.model.delta import delta_between
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 
@@ -43,28 +45,35 @@ class ClusterSeed:
                 )
         self.data = seed
         self._digest = dictionary.digest()
-        self._command: bytes | None = None
+        self._commands: dict[int, bytes] = {}
 
-    def pending_command(self, engine: Engine) -> bytes | None:
+    def pending_command(self, engine: Engine, level: int = LEVEL_2_DDL) -> bytes | None:
         """The command that inserts the data, or None if `engine` is not at the start of a log with these definitions.
+
+        `level` is the cluster's active feature level.
 
         Raises:
             OperationalError: the rows exceed the memory limit (53200) or the size of a transaction (54000).
         """
         if engine.applied_position:
-            self._command = None
-        elif self._command is None and engine.dictionary.digest() == self._digest:
-            self._command = self._make_command(engine)
-        return self._command
+            self._commands.clear()
+        elif level not in self._commands and engine.dictionary.digest() == self._digest:
+            self._commands = {level: self._make_command(engine, level)}
+        return self._commands.get(level)
 
-    def _make_command(self, engine: Engine) -> bytes:
-        dictionary = engine.dictionary
-        has_access = self.data.access != INITIAL_ACCESS
-        texts = _use_up_an_id(dictionary) + ((restore_sql(self.data.access),) if has_access else ())
-        definitions = DefinitionChange(fingerprint(dictionary), texts, self.data.sequences_by_id(engine), dictionary)
-        changes = self.data.changes(engine, {TableKind.REPLICATED})
-        rows = write_set_of(changes, 0)
-        command = transaction_command(_TOKEN, PreparedCommit(rows, definitions=definitions))
+    def _make_command(self, engine: Engine, level: int) -> bytes:
+        dictionary, access, sequences = engine.dictionary, self.data.access, self.data.sequences_by_id(engine)
+        rows = write_set_of(self.data.changes(engine, {TableKind.REPLICATED}), 0)
+        if level >= LEVEL_2_DDL:
+            made = dictionary if access == INITIAL_ACCESS else dictionary.changed(access=access)
+            made = replace(made, next_table_id=made.next_table_id + 1)  # refuses a late proposal of level 1
+            positions = {one: (upcoming, False) for one, upcoming in sequences.items()}
+            resolved = ResolvedDdl(delta_between(dictionary, made), sequences=positions, is_seed=True)
+            command = transaction_command(
+                _TOKEN, PreparedCommit(rows, definitions=DefinitionChange(resolved, dictionary, made))
+            )
+        else:
+            command = text_ddl.seed_command(_TOKEN, dictionary, access, sequences, rows)
         if len(command) > COMMAND_LIMIT:
             raise OperationalError(
                 f"the seed rows take {len(command)} bytes, but a transaction in a cluster is limited to {COMMAND_LIMIT}",
@@ -72,10 +81,3 @@ class ClusterSeed:
                 hint="Start the cluster with the definitions only, and load the rows with exdbsql shell -f.",
             )
         return command
-
-
-def _use_up_an_id(dictionary: Dictionary) -> tuple[str, ...]:
-    name, taken = "exdbsql_seed", dictionary.relation_names() | dictionary.types.keys()
-    while name in taken:
-        name += "_"
-    return f"CREATE SEQUENCE {name}", f"DROP SEQUENCE {name}"

@@ -5,7 +5,7 @@ DISTRIBUTED tables (:mod:`exdbsql.engine.log.redo`). They share one write-ahead 
 the DDL in earlier entries. In addition to the engine's records, it contains::
 
     ["save", term, vote, its incarnation, first index, entries, committed, cluster]
-    ["prepared", position, token, changes, texts] node-local writes and DDL of a pending commit
+    ["prepared", position, token, changes, DDL]   node-local writes and DDL of a pending commit
     ["dropped", position, token]                  that commit was aborted
     ["joined", position]                          earlier detached changes are resolved
 
@@ -640,8 +640,9 @@ def _read_save(record: Sequence[Any]) -> Save:
 
 
 def _prepared_record(position: int, token: bytes, prepared: PreparedCommit) -> bytes:
-    texts = () if prepared.definitions is None else prepared.definitions.texts
-    return pack(["prepared", position, token, changes_to_wire(prepared.kept_changes), texts])
+    definitions = prepared.definitions
+    ddl = () if definitions is None else definitions.resolved.to_bytes() if definitions.resolved else definitions.texts
+    return pack(["prepared", position, token, changes_to_wire(prepared.kept_changes), ddl])
 
 
 def _alone(prepared: Iterable[bytes], rows: Generator[bytes, None, None]) -> Generator[bytes, None, None]:

@@ -18,6 +18,7 @@ import logging
 import pathlib
 import secrets
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
@@ -29,13 +30,12 @@ from exdbsql.cluster.threads.fibers import without_yielding
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.ddl_commits import keeps_references_to_writes
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.old_index_rules import depends_on_rules
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import commit_ids, early_data
-from exdbsql.replication.detachment import Detachment, KeptTables, refuse_ddl
+from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.logged_sequences import LoggedSequences
@@ -46,7 +46,6 @@ from exdbsql.replication.sql_addresses import SqlAddresses
 from exdbsql.replication.state_machine import (
     ReplicatedStateMachine,
     closing_command,
-    ddl_command,
     transaction_command,
     with_notifications,
 )
@@ -312,16 +311,15 @@ class Replication:
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
         try:
             self.require_quorum()
-            if transaction.catalog is not None and keeps_references_to_writes(transaction, transaction.catalog):
-                self.prefer_level(LEVEL_2_DDL)
             if self._engine.certification.rules < LEVEL_2_RULES and depends_on_rules(transaction, LEVEL_1_RULES):
                 self.prefer_level(LEVEL_2_DDL)
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
+            if prepared.definitions is not None and self.node.feature_level < LEVEL_2_DDL:
+                prepared.definitions = replace(prepared.definitions, resolved=None)
             if ahead is not None and prepared.definitions is None and ahead.arrived():
                 command = codec.pack(ahead.command(token, prepared.write_set))
             else:
-                rules = LEVEL_2_RULES if prepared.definitions is None else self.ddl_rules()
-                command = transaction_command(token, prepared, rules=rules)
+                command = transaction_command(token, prepared)
                 if self.log.early is not None:
                     self.log.early.drop(ahead)
             if sent is not None:
@@ -428,21 +426,6 @@ class Replication:
         if self._detachment is None:
             with contextlib.suppress(ClusterError):
                 self.node.wait_applied_everywhere()
-
-    def execute_ddl(self, text: str) -> None:
-        """Put a DDL statement into the log.
-
-        Raises:
-            ProgrammingError, IntegrityError: what applying it found.
-            DdlNotSupportedError: DDL whose outcome would depend on rows that only one node has.
-            Error: the cluster's, as for a commit.
-        """
-        if self._detachment is not None:
-            raise refuse_ddl()
-        self.require_quorum()
-        outcome = self.node.submit(ddl_command(text, extended=True, rules=self.ddl_rules()))
-        if isinstance(outcome, Error):
-            raise outcome
 
     def _ask(self, command: bytes) -> object:
         """Put a command into the log in the middle of a statement, which holds a lock and can be cancelled.

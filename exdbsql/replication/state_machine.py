@@ -6,9 +6,8 @@ publishes its node-local rows in the same step.
 
 A command is the byte "T" followed by a token and a write set, or one of these msgpack lists:
 
-- ``["ddl", text]``: a DDL statement that is its own transaction.
-- ``["ddl+txn", token, base, texts, sequences, write set]``: a transaction with DDL
-  (:mod:`exdbsql.engine.ddl.ddl_commits`).
+- ``["resolved", token, resolved DDL, write set]``: a transaction with DDL (:mod:`exdbsql.engine.ddl.ddl_commits`). Below
+  feature level 2, DDL is logged as text instead (:mod:`exdbsql.engine.compat.text_ddl`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
 - ``["take", id, number]``, ``["set", id, value]``: sequence operations (:mod:`exdbsql.engine.txn.sequences`).
 - ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.backup_marks`).
@@ -19,30 +18,30 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 """
 
 import itertools
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
 from exdbsql.cluster.features import LEVEL_2_DDL, LOWEST_LEVEL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
+from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.replicated_state import position_of
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.old_index_rules import drop_old_values
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES, LEVEL_1_RULES, LEVEL_2_RULES, marked, under_rules_of
-from exdbsql.schema.ddl.features import new_definition
+from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES, LEVEL_1_RULES, LEVEL_2_RULES
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import Error, NotSupportedError, ProtocolError
-from exdbsql.schema.model.ddl_statements import DdlStatement
+from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.difference import Sides
 from exdbsql.schema.types import codec
@@ -52,10 +51,7 @@ SET: Final = "set"
 CLOSE: Final = "close"
 _TRANSACTION: Final = b"T"
 _HEAD_BYTES: Final = 1 + commit_ids.NAME_BYTES
-_DDL: Final = "ddl"
-_EXTENDED_DDL: Final = "ddl1"
-"""DDL that was proposed after the feature level EXTENDED_DDL had been activated."""
-_DDL_AND_ROWS: Final = "ddl+txn"
+_RESOLVED: Final = "resolved"
 _NOTIFY: Final = "notify"
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
 
@@ -153,8 +149,10 @@ class ReplicatedStateMachine:
         match command:
             case [str(kind), str(database), int(pid), list(messages), bytes(inner)] if kind == _NOTIFY:
                 return self._apply_notifying(index, origin, inner, Sent(database, pid, _read_messages(messages)))
-            case [str(kind), str(text)] if kind in (_DDL, _EXTENDED_DDL):
-                return with_room(partial(self._apply_ddl, index, text, kind))
+            case [str(kind), bytes(token), bytes(ddl), bytes(data)] if kind == _RESOLVED:
+                resolved, rows = ResolvedDdl.from_bytes(ddl), WriteSet.from_bytes(data)
+                apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
+                return self._apply_ddl(index, origin, token, apply)
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
                 return self._parts.add(index, ahead, data)
             case [str(kind), bytes(ahead)] if kind == early_data.DROP:
@@ -184,28 +182,12 @@ class ReplicatedStateMachine:
             case [str(kind), int(sequence_id), int(upcoming)] if kind == SET:
                 self._engine.apply_sequence_set(index, sequence_id, upcoming)
                 return None
-            case [str(kind), bytes(token), str(base), list(texts), list(moved), bytes(data)] if kind == _DDL_AND_ROWS:
-                if (late := self.named.refusal(token, origin.incarnation)) is not None:
-                    return late
-                text, sequences = _read_definitions(texts, moved)
-                rows = WriteSet.from_bytes(data)
-                prepared = self._prepared.pop(token, None)
-                statements = self._read_ddl(text)
-                outcome = with_room(
-                    partial(
-                        under_rules_of,
-                        texts,
-                        self._engine.apply_ddl_and_rows,
-                        index,
-                        origin.node_id,
-                        base,
-                        statements,
-                        sequences,
-                        rows,
-                        prepared,
-                    )
+            case [str(kind), str(text)] if kind in (text_ddl.STATEMENT, text_ddl.EXTENDED_STATEMENT):
+                return with_room(partial(text_ddl.apply_statement, self._engine, index, kind, text))
+            case [str(kind), bytes(token), *texts] if kind == text_ddl.TRANSACTION:
+                return self._apply_ddl(
+                    index, origin, token, text_ddl.read_entry(self._engine, index, origin.node_id, texts)
                 )
-                return self._noted(index, token, outcome)
         raise ProtocolError("log entry is neither a transaction nor DDL")
 
     def _apply_notifying(self, index: int, origin: Origin, command: bytes, sent: Sent) -> object:
@@ -214,23 +196,12 @@ class ReplicatedStateMachine:
             self.broker.deliver(sent)
         return outcome
 
-    def _apply_ddl(self, index: int, text: str, kind: str) -> Error | None:
-        statements = self._read_ddl(text)
-        if kind == _DDL:
-            statements = map(self._require_level_0, statements)
-        return under_rules_of([text], self._engine.apply_ddl, index, statements)
-
-    def _require_level_0(self, statement: DdlStatement) -> DdlStatement:
-        """Reject what a node of feature level 0 rejects, so that an entry has the same outcome in every version."""
-        feature = new_definition(statement, self._engine.dictionary)
-        if feature is not None:
-            message = f"{feature} requires feature level 1 on every member of the cluster"
-            raise NotSupportedError(message, hint="Run the statement again on an upgraded node.")
-        return statement
-
-    def _read_ddl(self, text: str) -> Iterator[DdlStatement]:
-        """The statements, read when the engine asks for them: what is wrong with one makes the entry void like the rest."""
-        yield from parse_ddl(text, self._engine.dictionary.types)
+    def _apply_ddl(
+        self, index: int, origin: Origin, token: bytes, apply: Callable[[PreparedCommit | None], Error | None]
+    ) -> Error | None:
+        if (late := self.named.refusal(token, origin.incarnation)) is not None:
+            return late
+        return self._noted(index, token, with_room(partial(apply, self._prepared.pop(token, None))))
 
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""
@@ -279,14 +250,14 @@ class ReplicatedStateMachine:
             return [f"the other node's dictionary cannot be read: {error.message}"]
 
 
-def transaction_command(token: bytes, prepared: PreparedCommit, *, rules: int = LEVEL_1_RULES) -> bytes:
-    """Encode a prepared commit. `token` identifies it on its origin. `rules` is the version of its DDL."""
+def transaction_command(token: bytes, prepared: PreparedCommit) -> bytes:
+    """Encode a prepared commit. `token` identifies it on its origin."""
     definitions = prepared.definitions
     if definitions is None:
         return _TRANSACTION + token + prepared.to_bytes()
-    texts = [marked(text, rules) for text in definitions.texts]
-    moved = sorted(definitions.sequences.items())
-    return codec.pack([_DDL_AND_ROWS, token, definitions.base, texts, moved, prepared.to_bytes()])
+    if definitions.resolved is None:
+        return text_ddl.text_command(token, prepared)
+    return codec.pack([_RESOLVED, token, definitions.resolved.to_bytes(), prepared.to_bytes()])
 
 
 def with_notifications(sent: Sent, command: bytes) -> bytes:
@@ -304,19 +275,6 @@ def _read_messages(messages: list[Any]) -> tuple[tuple[str, str], ...]:
 def closing_command(name: commit_ids.BoundCommitId, over: Iterable[commit_ids.Issuer]) -> bytes:
     """Encode the command that closes a commit ID. See :meth:`CommitRegistry.close` for `over`."""
     return codec.pack([CLOSE, name.name, name.node_id, name.incarnation, [[*issuer] for issuer in over]])
-
-
-def ddl_command(text: str, *, extended: bool = False, rules: int = LEVEL_1_RULES) -> bytes:
-    """Encode a DDL statement that is its own transaction."""
-    return codec.pack([_EXTENDED_DDL if extended else _DDL, marked(text, rules)])
-
-
-def _read_definitions(texts: list[Any], moved: list[Any]) -> tuple[str, dict[int, int]]:
-    """The statements of a transaction as one text, and where its sequences go on. Raises ProtocolError."""
-    try:
-        return "\n;\n".join(texts), {int(one): int(upcoming) for one, upcoming in moved}
-    except (TypeError, ValueError, OverflowError) as problem:
-        raise ProtocolError(f"invalid definitions: {problem}") from problem
 
 
 def _dictionary_of(text: str) -> Dictionary:

@@ -8,7 +8,7 @@ statement therefore needs no check. The built-in superuser uses the cache of all
 from exdbsql.commands.settings import Settings, usable_settings
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.ddl_commits import definitions_conflict
+from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
@@ -83,14 +83,16 @@ class Authorization:
         Raises:
             OperationalError: 28000, the role of the login was dropped or renamed.
             ProgrammingError: 42501, a membership that SET ROLE used was revoked.
-            ConflictError: privileges have changed since the transaction's first DDL statement.
+            ConflictError: privileges have changed, and the transaction's DDL cannot follow the new definitions.
         """
-        access, settings = self._block.dictionary().access, self._settings
+        settings, transaction = self._settings, self._block.transaction
         if self.identity is None:
-            return access
-        private = None if self._block.transaction is None else self._block.transaction.catalog
-        if private is not None and private.base.access != self._engine.dictionary.access:
-            raise definitions_conflict()
+            return self._block.dictionary().access
+        private = None if transaction is None else transaction.catalog
+        if transaction and private is not None and private.base.access is not self._engine.dictionary.access:
+            rebase(self._engine, transaction, private)
+            self._block.definitions_changed()
+        access = self._block.dictionary().access
         login = access.roles.get(self._login.name)
         if login is None or login.id != self._login.id:
             raise OperationalError(f'role "{self._login.name}" no longer exists', sqlstate=states.INVALID_AUTHORIZATION)

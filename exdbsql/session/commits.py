@@ -1,18 +1,19 @@
 """Commits and rolls back a session's transactions."""
 
-from collections.abc import Collection
+import itertools
 from functools import partial
 from time import perf_counter
 
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.settings import Settings
-from exdbsql.commands.statement_cache import DdlText
 from exdbsql.common.cancellation import BUSY
+from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
+from exdbsql.engine.ddl.resolution import catch_up
 from exdbsql.engine.ddl.table_locks import implied_locks
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
-from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.transaction import REPEATABLE_READ, Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
@@ -109,7 +110,7 @@ class Committer:
         if transaction is not None and transaction.log is not None:
             try:
                 try:
-                    self.commit_transaction(transaction)
+                    self._commit_any(transaction)
                 except ConflictError as conflict:
                     commit_again(block, self.commit_transaction, conflict)
             except BaseException:
@@ -121,7 +122,7 @@ class Committer:
         transaction = block.take()
         if transaction is not None:
             try:
-                self.commit_transaction(transaction)
+                self._commit_any(transaction)
             except BaseException:
                 block.locks.counters.rollbacks += 1
                 block.cursors = cursors
@@ -137,6 +138,34 @@ class Committer:
                     block.locks.end()
         elif block.locks.active:
             block.locks.end()
+
+    def _commit_any(self, transaction: Transaction) -> None:
+        """A transaction with only DDL is executed again after a conflict, so it commits if its statements are valid."""
+        if transaction.catalog is None or not is_repeatable(transaction):
+            self.commit_transaction(transaction)
+            return
+        steps = transaction.catalog.steps
+        for attempt in itertools.count(1):
+            try:
+                if attempt > 1:
+                    self._database.catch_up()
+                    transaction = self._in_place_of(transaction)
+                    transaction.open_snapshot()
+                    for step in steps:
+                        transaction.execute_ddl(step.statement, step.text)
+                self.commit_transaction(transaction)
+                return
+            except ConflictError as conflict:
+                if not self._locks.retries(conflict, attempt):
+                    raise
+            finally:
+                transaction.end()
+
+    def _in_place_of(self, former: Transaction) -> Transaction:
+        transaction = Transaction(self._engine, False, REPEATABLE_READ, former.given_values)
+        transaction.takes_locks, transaction.has_unlisted_reads = former.takes_locks, False
+        transaction.use_temporary(former.temporary)
+        return transaction
 
     def _commit_notifying(self, transaction: Transaction) -> None:
         self._locks.notifications.commit(self._locks.database_name, partial(self._consistency.commit, transaction))
@@ -172,17 +201,11 @@ class Committer:
             locks.verify()
         if catalog is not None:
             self._database.require_quorum()
-            locks.lock_catalog(() if locks.waits else implied_locks(catalog.base, catalog.dictionary))
+            catch_up(self._engine, transaction, catalog)  # the table locks then stop writers only for the rest
+            tables = () if locks.waits else {*implied_locks(catalog.base, catalog.dictionary), *catalog.altered}
+            locks.lock_catalog(tables)
             if locks.waits and catalog.base is not self._engine.dictionary:
                 rebase(self._engine, transaction, catalog)
-
-    def commit_ddl(self, ddl: DdlText, tables: Collection[int]) -> None:
-        """Execute DDL on these tables as a transaction of its own."""
-        self._locks.lock_catalog(tables)
-        self._database.execute_ddl(ddl)
-        self._locks.end()
-        self._locks.counters.commits += 1
-        self._consistency.after_replicated_commit()
 
     def _commit_with_steps(self, transaction: Transaction) -> None:
         """Commit with the steps that notifications, temporary tables, disks and clusters add."""

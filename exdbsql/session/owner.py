@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Protocol
 from exdbsql.commands.context import CommandDatabase
 
 if TYPE_CHECKING:
-    from exdbsql.commands.statement_cache import DdlText
     from exdbsql.common.notifications import NotificationBroker, Sent
     from exdbsql.engine.durability.storage import Storage
     from exdbsql.engine.txn.transaction import Transaction
@@ -51,9 +50,6 @@ class SessionOwner(CommandDatabase, Protocol):
 
     def supports_level(self, level: int) -> bool:
         """Whether all members are known to support a feature level."""
-
-    def execute_ddl(self, ddl: DdlText) -> None:
-        """Execute DDL in a separate transaction."""
 
     def sessions(self) -> list[Session]:
         """The open sessions."""

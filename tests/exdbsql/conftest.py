@@ -146,6 +146,9 @@ class ModelNode:
     def ask(self, command: bytes) -> object:
         return self.submit(command)
 
+    def read_mark(self) -> None:
+        self.require_quorum()
+
     def supports_level(self, level: int) -> bool:
         return True
 

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Any
 
 from exdbsql.database.database import Database
-from exdbsql.engine.ddl.ddl_commits import fingerprint
+from exdbsql.engine.compat.text_ddl import fingerprint
 from exdbsql.engine.durability.storage import Storage
 
 

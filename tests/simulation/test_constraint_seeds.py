@@ -7,8 +7,8 @@ import pytest
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.engine.txn.foreign_keys import NO_LINKS
-from exdbsql.replication.state_machine import ddl_command
 from exdbsql.schema.ddl.parser import parse_ddl
+from logged_ddl import text_entry
 
 
 class Orphans(EngineMachine):
@@ -27,7 +27,7 @@ class Orphans(EngineMachine):
     ddl_share = 0
 
     def command(self, rng):
-        return ddl_command(rng.choice(self.ddl), extended=True) if rng.random() < 0.15 else super().command(rng)
+        return text_entry(rng.choice(self.ddl)) if rng.random() < 0.15 else super().command(rng)
 
     def _works(self):
         return self._write, self._define
@@ -77,7 +77,7 @@ def test_verdicts_are_equal_and_constraints_hold(seeds):
     [
         ("engine.txn.certification.reference_violation", None, "a new orphan"),
         ("engine.ddl.ddl_commits.links_to_recheck", NO_LINKS, "a new orphan"),
-        ("engine.ddl.definitions.validate_rows", None, "validated key"),
+        ("engine.compat.text_changes.validate_rows", None, "validated key"),
     ],
 )
 def test_a_broken_rule_is_found(monkeypatch, rule, result, says):

@@ -9,8 +9,8 @@ from exdbsql.cluster.core.phases import IN_CLUSTER
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication.commit_ids import NAME_BYTES
-from exdbsql.replication.state_machine import ddl_command
 from exdbsql.schema.errors import ConflictError
+from logged_ddl import text_entry
 
 INDEX = "CREATE UNIQUE INDEX address ON person (lower(email))"
 SPELLINGS = ("İ", "i", "İ".lower())
@@ -27,9 +27,7 @@ class Emails(EngineMachine):
 
     def command(self, rng):
         if self.replica and self.replica.feature_level >= self.level and rng.random() < 0.1:
-            return ddl_command(
-                rng.choice((self.index, self.index, "DROP INDEX address")), extended=True, rules=self.level + 1
-            )
+            return text_entry(rng.choice((self.index, self.index, "DROP INDEX address")), rules=self.level + 1)
         return super().command(rng)
 
     def _works(self):

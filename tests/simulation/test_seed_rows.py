@@ -8,6 +8,7 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine, dictionary_of
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.database.startup_schema import load_startup_schema, split_seed
 from exdbsql.engine.database import Database
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.replication.cluster_seed import ClusterSeed
 
 
@@ -44,6 +45,9 @@ def test_exactly_one_proposal_takes_effect(machine):
     assert machine.seeded
 
 
-def test_a_seed_that_keeps_the_fingerprint_is_found(machine, monkeypatch):
-    monkeypatch.setattr("exdbsql.replication.cluster_seed._use_up_an_id", lambda dictionary: ())
+def test_a_seed_that_commits_at_any_position_is_found(machine, monkeypatch):
+    def any_position(delta, sequences, is_seed):
+        return ResolvedDdl(delta, sequences=sequences)
+
+    monkeypatch.setattr("exdbsql.replication.cluster_seed.ResolvedDdl", any_position)
     assert first_failure(range(6), lambda replica: None, machine, says="seeded 2 times") is not None

@@ -15,6 +15,7 @@ from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
+from logged_ddl import apply_ddl
 
 DDL = """
 create distributed table x (id integer primary key, v text);
@@ -319,7 +320,7 @@ def test_any_order_of_exchanges_converges(seed: int) -> None:
 
 def alter(db: Database, text: str) -> None:
     """As the log applies it."""
-    verdict = db.apply_ddl(db.applied_position + 1, list(parse_ddl(text, db.dictionary.types)))
+    verdict = apply_ddl(db, db.applied_position + 1, text)
     assert verdict is None, verdict
 
 
@@ -415,9 +416,7 @@ def test_the_verdict_on_a_definition_does_not_depend_on_rows_that_other_nodes_la
         db.in_cluster = True
         alter(db, "CREATE DISTRIBUTED TABLE n (id integer primary key, v integer)")
     put(databases[0], "n", (1, 0), (2, 100000))
-    verdicts = [
-        repr(db.apply_ddl(db.applied_position + 1, list(parse_ddl(text, db.dictionary.types)))) for db in databases
-    ]
+    verdicts = [repr(apply_ddl(db, db.applied_position + 1, text)) for db in databases]
     assert verdicts[0] == verdicts[1]
     assert databases[0].dictionary.digest() == databases[1].dictionary.digest()
 

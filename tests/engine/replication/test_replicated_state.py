@@ -8,10 +8,10 @@ import pytest
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
-from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack
+from logged_ddl import apply_ddl
 
 DDL = """
 create table t (id integer primary key, code integer unique, note text);
@@ -73,14 +73,14 @@ def test_later_commits_do_not_disturb_it(source: Database, make_database: Make) 
     received = [next(chunks), next(chunks)]
     for position in range(10, 30):
         entry(source, position, {position: (position, 1000 + position, "later"), position + 20: None})
-    source.apply_ddl(30, parse_ddl("drop table pairs"))
+    apply_ddl(source, 30, "drop table pairs")
     target = make_database(DDL)
     target.import_replicated([*received, *chunks])
     assert all_rows(target) == before
     assert target.applied_position == 9
     for position in range(10, 30):
         entry(target, position, {position: (position, 1000 + position, "later"), position + 20: None})
-    target.apply_ddl(30, parse_ddl("drop table pairs"))
+    apply_ddl(target, 30, "drop table pairs")
     assert all_rows(target) == all_rows(source)
     assert not source.tables["t"].chains
 
@@ -223,7 +223,7 @@ def away_and_back(make_database: Make, alterations: str, position: int = 9) -> t
     txn.end_statement()
     txn.commit()
     for at, text in enumerate(filter(None, alterations.split(";"))):
-        assert source.apply_ddl(position + at, list(parse_ddl(text, source.dictionary.types))) is None
+        assert apply_ddl(source, position + at, text) is None
     origin = target.origin
     target.import_replicated(source.export_replicated())
     return target, origin
@@ -283,7 +283,7 @@ def test_rows_follow_soon_where_tables_refer_to_each_other_in_many_ways(make_dat
         parents = f"a integer references t{n - 1}, b integer references t{n - 2}"
         tables.append(f"create local table t{n} (id integer primary key, {parents})")
     source, target = make_database(";".join(tables)), make_database(";".join(tables))
-    assert source.apply_ddl(1, list(parse_ddl("alter table t0 add column v integer"))) is None
+    assert apply_ddl(source, 1, "alter table t0 add column v integer") is None
     stores = [target.tables[f"t{n}"] for n in (1, 49)]
     target.import_replicated(source.export_replicated())
     assert [target.tables[f"t{n}"] for n in (1, 49)] == stores
@@ -321,7 +321,7 @@ def test_own_rows_of_a_commit_whose_definitions_come_with_the_state(make_databas
     prepared = Replay(target).prepare([[target.dictionary.next_table_id, [1], [(1, "one")]]], [made])
     assert prepared is not None
     for at, text in enumerate((made, "alter table own add column n integer default 5")):
-        assert source.apply_ddl(9 + at, list(parse_ddl(text))) is None
+        assert apply_ddl(source, 9 + at, text) is None
     target.import_replicated(source.export_replicated(), [prepared] if with_the_state else [])
     target.commit_prepared_locally(prepared)
     store = target.tables["own"]

@@ -17,7 +17,6 @@ from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.serializable import SERIALIZABLE, SerializableTransaction
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
-from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import (
     ConflictError,
     DataError,
@@ -29,6 +28,7 @@ from exdbsql.schema.errors import (
     ProgrammingError,
     ProtocolError,
 )
+from logged_ddl import apply_ddl
 
 DDL = """
 create table t (id integer primary key, code integer unique, note text);
@@ -272,19 +272,18 @@ def test_a_dropped_table_voids_what_was_on_its_way(cluster: Cluster) -> None:
     proposal = cluster.propose(0, putting((1, 10, "a")))
     cluster.position += 1
     for db in cluster.nodes:
-        statements = parse_ddl("drop table t; create table t (id integer primary key, code integer unique, note text)")
-        assert db.apply_ddl(cluster.position, statements) is None
+        statements = "drop table t; create table t (id integer primary key, code integer unique, note text)"
+        assert apply_ddl(db, cluster.position, statements) is None
     assert isinstance(cluster.order(proposal), ConflictError)
     assert cluster.commit(0, (1, 10, "a")) is None
 
 
 def test_ddl_from_the_log_is_all_or_none(cluster: Cluster) -> None:
     db = cluster.nodes[0]
-    verdict = db.apply_ddl(1, parse_ddl("create table n (x integer); drop table missing"))
+    verdict = apply_ddl(db, 1, "create table n (x integer); drop table missing")
     assert isinstance(verdict, ProgrammingError)
     assert "n" not in db.tables
-    assert db.applied_position == 1
-    verdict = db.apply_ddl(2, parse_ddl("create unique index u on here (mark)"))
+    verdict = apply_ddl(db, 2, "create unique index u on here (mark)")
     assert isinstance(verdict, DdlNotSupportedError)
 
 
@@ -307,7 +306,7 @@ def test_what_an_expression_raises_over_rows_is_a_verdict(
     monkeypatch.setattr(definition_compiler, "_compiler", failing)
     cluster.position += 1
     for db in cluster.nodes:
-        verdict = db.apply_ddl(cluster.position, parse_ddl(ddl))
+        verdict = apply_ddl(db, cluster.position, ddl)
         assert isinstance(verdict, DataError)
         assert (verdict.sqlstate, str(verdict)) == ("22000", "an expression of table t fails for a row: no such thing")
     monkeypatch.undo()
@@ -410,7 +409,7 @@ def test_a_local_table_dropped_meanwhile_does_not_change_the_verdict(cluster: Cl
     proposal = cluster.propose(0, both)
     cluster.position += 1
     for db in cluster.nodes:
-        assert db.apply_ddl(cluster.position, parse_ddl("drop table here")) is None
+        assert apply_ddl(db, cluster.position, "drop table here") is None
     assert cluster.order(proposal) is None
     assert rows_of(cluster.nodes[0], "spread") == [[(1, 100)]]
 
@@ -486,7 +485,7 @@ def test_an_expression_that_fails_at_the_place_in_the_log(make_database: Make, u
     proposal = cluster.propose(0, work)
     cluster.position += 1
     for db in cluster.nodes:
-        assert db.apply_ddl(cluster.position, parse_ddl(f"create {unique}index i on t ((1 / code))")) is None
+        assert apply_ddl(db, cluster.position, f"create {unique}index i on t ((1 / code))") is None
     assert cluster.order(proposal) is not None
     assert [len(db.tables["t"].rows) for db in cluster.nodes] == [0, 0]
 
@@ -549,7 +548,7 @@ def test_an_index_with_corrected_operators_stays_unique_under_concurrent_writes(
     cluster.position += 1
     index = "create unique index i on t (note) where note not like any (array['a', 'b'])"
     for db in cluster.nodes:
-        assert db.apply_ddl(cluster.position, parse_ddl(index)) is None
+        assert apply_ddl(db, cluster.position, index) is None
     rng = random.Random(seed)
     notes = rng.choices("abc", k=6)
     proposals = [cluster.propose(rng.randrange(2), putting((i, i, note))) for i, note in enumerate(notes)]

@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.api import open_durable, open_in_memory
-from exdbsql.schema.ddl.parser import parse_ddl
+from logged_ddl import apply_ddl, apply_prepared, execute_ddl
 
 LIMIT = 500_000
 VALUES = {
@@ -86,8 +86,12 @@ def test_a_stored_database_over_its_limit_opens_and_shrinks(tmp_path):
 
 def test_ddl_is_checked_before_the_cluster_log_and_never_when_applied(db):
     connected(db).execute("CREATE TABLE t AS SELECT generate_series(1, 50) AS id")
-    (statement,) = parse_ddl(f"ALTER TABLE t ADD v jsonb DEFAULT '{VALUES['jsonb']}'")
-    with pytest.raises(exdbsql.OperationalError, match="exceeds the limit"):
-        db.engine.check_ddl_growth(statement)
-    assert db.engine.apply_ddl(1, [statement]) is None
+    text = f"ALTER TABLE t ADD v jsonb DEFAULT '{VALUES['jsonb']}'"
+    assert "exceeds the limit" in str(apply_ddl(db.engine, 1, text))
+    db.engine.memory_limit = None  # as on an origin without a limit
+    transaction = db.engine.begin()
+    execute_ddl(transaction, text)
+    prepared = db.engine.prepare_commit(transaction)
+    db.engine.memory_limit = LIMIT
+    assert apply_prepared(db.engine, 1, prepared) is None
     assert db.engine.memory_used > LIMIT

@@ -212,9 +212,9 @@ def test_ddl_reaches_every_node_or_none(nodes: list[Database], query: Query) -> 
         other.execute("CREATE TABLE x (b integer)")
     assert caught.value.sqlstate == "42P07"
     other.rollback()
-    other.execute("CREATE UNIQUE INDEX u ON scratch (note)")
     with pytest.raises(DdlNotSupportedError):
-        other.commit()
+        other.execute("CREATE UNIQUE INDEX u ON scratch (note)")
+    other.rollback()
     other.autocommit = True
     with pytest.raises(DdlNotSupportedError):
         other.execute("CREATE UNIQUE INDEX u ON scratch (note)")
@@ -269,6 +269,7 @@ def test_ddl_with_rows_that_lose_a_conflict_leaves_nothing(nodes: list[Database]
         con.commit()
     con.execute("INSERT INTO t (id) VALUES (2)")
     con.execute("CREATE TABLE y (a integer PRIMARY KEY)")
+    con.execute("CREATE TABLE z (b integer)")
     other.execute("CREATE TABLE z (a integer PRIMARY KEY)")
     other.commit()
     with pytest.raises(ConflictError):

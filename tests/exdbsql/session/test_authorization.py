@@ -89,7 +89,7 @@ def test_uncommitted_ddl_does_not_preserve_privileges(admin, app):
     for sql in ("BEGIN", "CREATE TABLE own (a int)", "SELECT * FROM pay", "SELECT * FROM pay"):
         app.execute(sql)
     admin.execute("REVOKE ALL ON pay FROM app")
-    fails(app.execute, "SELECT * FROM pay", sqlstate="40001")
+    fails(app.execute, "SELECT * FROM pay", sqlstate="42501")
 
 
 def test_ddl_is_authorized_again_at_commit(admin, app):

@@ -410,8 +410,7 @@ def test_two_transactions_with_ddl(connect: Connect, query: Query) -> None:
     con.execute("CREATE TABLE z (a integer)")
     other.execute("CREATE INDEX ya ON y (a)")
     other.commit()
-    with pytest.raises(ConflictError, match="definitions"):
-        con.commit()
+    con.commit()
     con.execute("CREATE TABLE x2 (a integer)")
     other.execute("CREATE TABLE x2 (b integer)")
     con.commit()

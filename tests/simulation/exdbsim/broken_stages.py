@@ -3,7 +3,7 @@
 from unittest.mock import patch
 
 from exdbsql.cluster.exchange.tasks import Tasks
-from exdbsql.engine.ddl import definitions
+from exdbsql.engine.compat import text_changes
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.replication import installation
 from exdbsql.engine.replication.distributed import Exchange
@@ -34,7 +34,7 @@ BUGS = {
     "ships-the-newest-rows": lambda: patch.object(
         Reads, "get_each", lambda _, store, keys: [*map(store.rows.get, keys)]
     ),
-    "ddl-ignores-the-installation": lambda: patch.object(definitions, "_complete_installation", _nothing),
+    "ddl-ignores-the-installation": lambda: patch.object(text_changes, "complete_installation", _nothing),
     "tasks-are-not-cancelled": lambda: patch.object(Tasks, "cancel", _nothing),
     "pieces-are-not-logged": lambda: patch.object(Redo, "staged", _nothing),
     "commit-is-not-logged": lambda: patch.object(Redo, "installed", _nothing),

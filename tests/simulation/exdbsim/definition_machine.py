@@ -13,12 +13,12 @@ from random import Random
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine, Work
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.state_machine import ddl_command
 from exdbsql.schema.ddl.access import as_role
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, IntegrityError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.types import codec
+from logged_ddl import text_entry
 
 PARENTS = 5
 ALTERATIONS = (
@@ -128,7 +128,7 @@ class RoleMachine(DefinitionMachine):
         return as_role(SUPERUSER, rng.choice(ACCESS_CHANGES))
 
     def command(self, rng: Random) -> bytes | None:
-        return ddl_command(self._statement(rng), extended=True) if rng.random() < 0.4 else super().command(rng)
+        return text_entry(self._statement(rng)) if rng.random() < 0.4 else super().command(rng)
 
     def _works(self) -> tuple[Work, ...]:
         return *super()._works(), self._change_access, self._change_access

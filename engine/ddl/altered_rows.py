@@ -1,0 +1,243 @@
+"""Converts and validates the rows of a table for one action of a transaction's DDL, outside the commit lock.
+
+The result is an :class:`~exdbsql.engine.txn.altered_table.AlteredTable`. The transaction's earlier writes move to its
+private table.
+
+A commit identifies rows by key, and converts committed rows independently of each other. Three kinds of action do not
+fit that, so the transaction writes every row itself and the commit empties the table first: a volatile default, a USING
+expression that only a transaction can evaluate, and a change of the key of a table with own writes.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.ddl.alterations import first_values, row_change
+from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, only_renames, refuse_by_rows
+from exdbsql.engine.ddl.new_columns import computes_values, refuse_computed_values, volatile_column, without_value
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.altered_table import AlteredTable
+from exdbsql.engine.txn.overlay import Overlay
+from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, rekeyed, same_key
+from exdbsql.engine.txn.row_mapping import RowMapping, Source
+from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
+from exdbsql.schema.model.ddl_actions import SetType
+from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement, RenameLabel
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import expanded
+from exdbsql.schema.model.table import REPLICATED, IndexDef, Table
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+
+@dataclass(frozen=True, slots=True)
+class Action:
+    """One action on one table.
+
+    Attributes:
+        statement: the action.
+        before, made: the dictionaries around it.
+        old, new: the table in each of them.
+        is_shared: other transactions know the table.
+        rows_differ: other nodes have other rows, so no row may decide the outcome.
+    """
+
+    statement: DdlStatement
+    before: Dictionary
+    old: Table
+    made: Dictionary
+    new: Table
+    is_shared: bool
+    rows_differ: bool
+
+    def row_change(self, transaction: object = None) -> RowChange:
+        """The compiled function that converts and validates a row."""
+        return row_change(self.statement, self.before, self.old, self.made, self.new, transaction)
+
+    @property
+    def retyped_column(self) -> str | None:
+        """The column whose values ALTER COLUMN TYPE computes, or None."""
+        if not isinstance(self.statement, AlterTable) or self.statement.name != self.old.name:
+            return None
+        action = self.statement.actions[0]
+        is_computed = isinstance(action, SetType) and (action.using or action.type != self.old.column(action.name).type)
+        return action.name if isinstance(action, SetType) and is_computed else None
+
+    @property
+    def needs_rewrite(self) -> bool:
+        """Whether the stored table must be replaced. Index expressions are bound to the types and schemas they name."""
+        return needs_rebuild(self.old, self.new) or (
+            isinstance(self.statement, AlterType | NamespaceStatement)
+            and not all(index.is_plain for index in self.made.indexes_of(self.new.name))
+        )
+
+
+def altered_by(action: Action, transaction: "Transaction", previous: AlteredTable) -> AlteredTable:
+    """The table after one more action.
+
+    Raises:
+        IntegrityError, DataError: a row that the transaction sees does not fit.
+        DdlNotSupportedError: the outcome would depend on rows that only one node has.
+    """
+    _refuse_for_node_local(action)
+    overlay = transaction.by_table.get(previous.store)
+    own = {} if overlay is None else overlay.writes
+    has_new_keys, needs_rewrite = not same_key(action.old, action.new), action.needs_rewrite
+    checked = checked_indexes(action.made, action.new)
+    added = [] if only_renames(action.statement) else [*checked - checked_indexes(action.before, action.old)]
+    altered = replace(
+        previous,
+        store=rebuilt(previous.store, action.new, action.made, {}, 0),
+        source=previous.rows,
+        is_rewritten=previous.is_rewritten or needs_rewrite,
+        has_new_keys=previous.has_new_keys or has_new_keys,
+    )
+    volatile = volatile_column(action.statement, action.made, action.new)
+    computes = computes_values(action.statement, action.before, action.old)
+    if volatile is not None or computes or (own and altered.has_new_keys and (needs_rewrite or added)):
+        _write_all_rows(action, transaction, previous, altered, {**previous.rows_by_new_key(), **own})
+        return altered
+    change = _convert(action, previous, altered, own) if needs_rewrite else None
+    verified = checked if altered.changes != previous.changes and altered.mapping.has_computed else added
+    if verified or has_new_keys or own or not action.is_shared:
+        rows = altered.rows_by_new_key()
+        for key in own:
+            rows.pop(key, None)
+        _verify_indexes(action, rows, sorted(verified, key=lambda index: index.name))
+        if own or not action.is_shared:
+            altered.fill(rows)
+    if own:
+        move_writes(transaction, altered.store, own, change)
+    return altered
+
+
+def _refuse_for_node_local(action: Action) -> None:
+    statement, old, new = action.statement, action.old, action.new
+    if action.rows_differ and not isinstance(statement, AlterType) and not only_renames(statement):
+        refuse_by_rows(old, new, action.before.indexes_of(old.name), action.made.indexes_of(new.name))
+    is_node_local = new.kind is not REPLICATED and not new.is_temporary
+    if is_node_local and isinstance(statement, AlterType) and not same_key(old, new):
+        raise DdlNotSupportedError(
+            f"renaming an enum label used in the key of {new.kind.value} table {new.name} is not supported"
+        )
+
+
+def _write_all_rows(
+    action: Action,
+    transaction: "Transaction",
+    previous: AlteredTable,
+    altered: AlteredTable,
+    seen: Mapping[Key, Row | None],
+) -> None:
+    """Make the rows `seen` the transaction's own writes to an empty table."""
+    if action.rows_differ:
+        raise refuse_computed_values(action.new)
+    altered.source, altered.changes = {}, ()
+    altered.is_rewritten = altered.is_validated = altered.is_emptied = True
+    altered.mapping = RowMapping.unchanged(action.new)
+    altered.fill({})
+    volatile = volatile_column(action.statement, action.made, action.new)
+    if volatile is not None:
+        move_writes(transaction, altered.store, seen, without_value(action.old, action.new, volatile))
+        return
+    has_new_keys = not same_key(action.old, action.new)
+    if seen and has_new_keys and action.is_shared:
+        needs_level_2("changing the primary key of a table whose rows the same transaction writes")
+    change = action.row_change(transaction if computes_values(action.statement, action.before, action.old) else None)
+    writes = rekeyed(previous.store, altered.store, {key: row for key, row in seen.items() if row is not None}, change)
+    move_writes(transaction, altered.store, writes if has_new_keys else {**dict.fromkeys(seen), **writes}, None)
+
+
+def _convert(
+    action: Action, previous: AlteredTable, altered: AlteredTable, own: Mapping[Key, Row | None]
+) -> RowChange | None:
+    """Extend `altered` by the conversion of the rows, and return its function."""
+    old, new = action.old, action.new
+    step = RowMapping(_sources(action))
+    earlier = previous.mapping.sources
+    altered.mapping = RowMapping(
+        tuple(
+            source if source.position is None else earlier[source.position].then(source, sql_type)
+            for source, sql_type in zip(step.sources, new.column_types, strict=True)
+        )
+    )
+    change: RowChange | None
+    if step.has_computed or (not action.rows_differ and _may_reject_rows(action, step)):
+        change = evaluate = action.row_change()
+        altered.source = {key: evaluate(row) for key, row in previous.rows().items() if key not in own}
+        altered.is_validated = True
+    else:
+        change = step.row_change(old, new)
+        altered.source = lambda: step.convert(previous.rows(), old, new)
+    if change is not None:
+        altered.changes += (change,)
+    return change
+
+
+def _sources(action: Action) -> tuple[Source, ...]:
+    """Where the values of the new columns come from, in terms of the row before this action."""
+    statement, old, new = action.statement, action.old, action.new
+    if isinstance(statement, AlterType):
+        change = statement.action
+        renamed = {change.label: change.new_label} if isinstance(change, RenameLabel) else {}
+        return tuple(
+            Source(at, is_computed=True)
+            if column.generated is not None and not action.rows_differ
+            else Source(at, labels=None if column.type == old.columns[at].type else renamed)
+            for at, column in enumerate(new.columns)
+        )
+    if len(old.columns) == len(new.columns):
+        retyped = action.retyped_column
+        return tuple(Source(at, is_computed=column.name == retyped) for at, column in enumerate(new.columns))
+    added = _added_sources(action) if len(new.columns) > len(old.columns) else {}
+    return tuple(added[name] if name in added else Source(old.column_index(name)) for name in new.column_names)
+
+
+def _added_sources(action: Action) -> dict[str, Source]:
+    """A default is evaluated once. If that fails, the column counts as computed, so the first row reports the error."""
+    added = [column for column in action.new.columns if not action.old.has_column(column.name)]
+    if all(column.generated is None for column in added):
+        try:
+            values = first_values(action.before, action.old, action.made, action.new)
+        except (DataError, IntegrityError):
+            if action.rows_differ:
+                raise
+        else:
+            return {column.name: Source(constant=value) for column, value in zip(added, values, strict=True)}
+    return {column.name: Source(is_computed=True) for column in added}
+
+
+def _may_reject_rows(action: Action, step: RowMapping) -> bool:
+    """Whether a row may violate a NOT NULL or CHECK constraint after the action."""
+    if only_renames(action.statement):
+        return False
+    old, new = expanded(action.old), expanded(action.new)
+    has_new_labels = any(source.labels is not None for source in step.sources)
+    known = set() if has_new_labels else {check.expression for check in old.checks if check.is_valid}
+    return any(check.is_valid and check.expression not in known for check in new.checks) or any(
+        column.not_null and source.position is not None and not old.columns[source.position].not_null
+        for column, source in zip(new.columns, step.sources, strict=True)
+    )
+
+
+def _verify_indexes(action: Action, rows: dict[Key, Row], indexes: list[IndexDef]) -> None:
+    """Raise the error of a duplicate value or a failing expression. The other indexes are not built."""
+    if rows and indexes and not action.rows_differ:
+        store = TableStore(action.new, 0)
+        store.rows = rows
+        for index in indexes:
+            build_index(store, index, action.made)
+
+
+def move_writes(
+    transaction: "Transaction", private: TableStore, own: Mapping[Key, Row | None], change: RowChange | None
+) -> None:
+    """Repeat the transaction's writes in a private table, which has only the rows that were not written."""
+    moved = transaction.by_table[private] = Overlay(private)
+    for key, row in own.items():
+        moved.put(key, row if row is None or change is None else change(row))
+    constraints.check_statement(moved, list(moved.writes), transaction.snapshot)

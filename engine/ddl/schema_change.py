@@ -1,0 +1,128 @@
+"""Prepares resolved DDL against the committed tables: the same for a standalone commit, every node and recovery.
+
+Preparation has no visible effect; :mod:`exdbsql.engine.ddl.definitions` installs its result. It parses no DDL and
+evaluates no default, USING or CHECK (R14). It fails if another commit has changed the same definitions, or if rows
+violate a new index.
+"""
+
+from collections.abc import Callable, Iterator
+
+from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
+from exdbsql.engine.ddl.stores import indexes_for, new_store, rewritten_store
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
+from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.rebuilds import rebuilt
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.delta import apply_delta
+from exdbsql.schema.model.table import REPLICATED, Table, TableKind
+
+
+@in_own_context
+def prepare_schema_change(
+    database: SchemaOwner,
+    resolved: ResolvedDdl,
+    written: Written,
+    needs_rows: Callable[[Table], bool] = lambda table: True,
+) -> SchemaChange:
+    """Prepare resolved DDL for the current definitions and rows. The caller holds the commit lock.
+
+    Args:
+        database: nothing of it is changed.
+        resolved: the DDL.
+        written: the rows that the same commit changes, by table id.
+        needs_rows: selects the tables to build. The others become empty, and the result must not be installed then.
+
+    Raises:
+        ConflictError: another transaction has changed the same definitions.
+        IntegrityError, DataError: rows violate a new key or index.
+    """
+    applied = apply_delta(database.dictionary, resolved.delta)
+    made, ids = applied.dictionary, applied.ids
+    changes = {change.table_id: change for change in resolved.tables}
+    changed = {table.id for pair in changed_tables(database.dictionary, made) for table in pair if table is not None}
+    sequences = {ids.get(one, one): position for one, position in resolved.sequences.items()}
+    touched = sorted(changed | changes.keys())
+    schema_change = SchemaChange(made, dict(database.tables_by_id), touched, sequences=sequences, ids=ids)
+    for table_id in touched:
+        old, table = database.tables_by_id.get(table_id), made.table_by_id(table_id)
+        if old is not None and old.kind is TableKind.DISTRIBUTED:
+            complete_installation(database)
+        if table is None:
+            schema_change.stores.pop(table_id, None)
+        elif old is None:
+            store = schema_change.stores[table_id] = new_store(database, table)
+            schema_change.indexes[store] = indexes_for(database, store, table, made)
+        elif not needs_rows(table):
+            schema_change.stores[table_id] = rebuilt(old, table, made, {}, 0)
+        else:
+            _alter(database, schema_change, old, table, changes.get(table_id) or TableChange(table_id), written)
+    schema_change.link(database)
+    return schema_change
+
+
+def _alter(
+    database: SchemaOwner,
+    schema_change: SchemaChange,
+    old: TableStore,
+    table: Table,
+    change: TableChange,
+    written: Written,
+) -> None:
+    made = schema_change.made
+    may_fail = table.kind is REPLICATED or not database.in_cluster  # R2: other nodes have other rows
+    if change.is_kept:
+        schema_change.indexes[old] = indexes_for(database, old, table, made, may_fail=may_fail)
+        return
+    store = rewritten_store(database, old, table, made, change, written.get(table.id, ()), may_fail=may_fail)
+    schema_change.stores[table.id] = store
+    row_change = None if change.mapping is None else change.mapping.row_change(old.definition, table)
+    schema_change.rebuilt_tables[old] = store, row_change
+
+
+def check_references(
+    database: SchemaOwner,
+    schema_change: SchemaChange,
+    resolved: ResolvedDdl,
+    written: Written,
+    has_changed: Callable[[int], bool],
+) -> None:
+    """Repeat the origin's checks of foreign keys whose tables have changed since its snapshot.
+
+    Args:
+        database: before the schema change.
+        schema_change: made from `resolved`.
+        resolved: the DDL.
+        written: the rows that the same commit changes, by final table id.
+        has_changed: whether another commit has changed the table with an id since the snapshot.
+
+    Raises:
+        IntegrityError: 23503.
+        ConflictError: the key is NOT VALID, so its new orphans cannot be told from the old ones.
+    """
+    for change in resolved.tables:
+        for reference in _relied_on(database, schema_change, change, written):
+            child, parent = reference.child.definition.id, reference.parent.definition.id
+            is_unchecked = reference.key.deferrable and parent == change.table_id and parent in written
+            if not reference.key.is_valid and has_changed(child):
+                raise constraints.changed_source_conflict(reference.child.name)
+            is_outdated = reference.key.is_valid and (is_unchecked or has_changed(child) or has_changed(parent))
+            if is_outdated and (violation := validate_rows(reference, written)) is not None:
+                raise violation
+
+
+def _relied_on(
+    database: SchemaOwner, schema_change: SchemaChange, change: TableChange, written: Written
+) -> Iterator[Reference]:
+    """The new foreign keys of a table, and those to it if it loses values that the write set does not show."""
+    old, store = database.tables_by_id[change.table_id], schema_change.stores[change.table_id]
+    if change.has_new_references:
+        yield from (one for one in schema_change.links.outgoing.get(store, ()) if one.key.is_valid)
+    if change.is_emptied or (
+        change.mapping is not None
+        and (change.mapping.has_computed or any(key in old.rows for key in written.get(change.table_id, ())))
+    ):
+        yield from schema_change.links.incoming.get(store, ())

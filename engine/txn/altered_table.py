@@ -1,0 +1,96 @@
+"""What a transaction's uncommitted DDL does to the committed rows of one table.
+
+Rows are converted at once only if that evaluates an expression or can fail. Otherwise the conversion, and the filling
+of the private table and its indexes, wait until a statement uses the table. Most migrations never do.
+"""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.computed_values import ComputedValues
+from exdbsql.engine.txn.rebuilds import RowChange, rekeyed
+from exdbsql.engine.txn.row_mapping import RowMapping
+from exdbsql.schema.base.decimal_context import in_own_context
+
+Rows = Mapping[Key, Row]
+
+
+@dataclass(slots=True)
+class CaughtUp:
+    """How far a commit has followed the rows that others changed after the snapshot (:mod:`exdbsql.engine.ddl.resolution`).
+
+    Attributes:
+        version: the rows of this version are validated.
+        unchanged: the old position of each computed column whose values have all stayed the same, by new position.
+        computed: the values of the other computed columns, by committed key.
+    """
+
+    version: int
+    unchanged: dict[int, int]
+    computed: ComputedValues
+
+
+@dataclass(slots=True, eq=False)
+class AlteredTable:
+    """The effect of all actions so far. A further action makes another object, so a rollback can restore this one.
+
+    Attributes:
+        origin: the committed table.
+        store: the private table. It has no rows until `filled` is called.
+        snapshot: the version of the committed rows.
+        mapping: the sources of the columns, without computed values.
+        source: converted committed rows by their committed keys, or the function that makes them.
+        changes: the functions that convert and validate a committed row, in order.
+        is_rewritten: the table must be replaced, because its rows change or other writers would not check them.
+        is_validated: one of `changes` evaluates an expression or can fail.
+        is_emptied: no committed row remains, because the transaction has written them all.
+        has_new_keys: the rows have other keys than in `origin`.
+        has_new_references: its foreign keys were validated.
+    """
+
+    origin: TableStore
+    store: TableStore
+    snapshot: int
+    mapping: RowMapping
+    source: Rows | Callable[[], Rows]
+    changes: tuple[RowChange, ...] = ()
+    is_rewritten: bool = False
+    is_validated: bool = False
+    is_emptied: bool = False
+    has_new_keys: bool = False
+    has_new_references: bool = False
+    is_filled: bool = field(default=False, init=False)
+    caught_up: CaughtUp | None = field(default=None, init=False)
+
+    @staticmethod
+    def unaltered(store: TableStore, snapshot: int) -> "AlteredTable":
+        """The state before the first action."""
+        return AlteredTable(
+            store, store, snapshot, RowMapping.unchanged(store.definition), lambda: store.rows_at(snapshot)
+        )
+
+    def rows(self) -> Rows:
+        """The converted rows by their committed keys. Rows that the transaction had replaced may be missing."""
+        if callable(self.source):
+            self.source = self.source()
+        return self.source
+
+    def rows_by_new_key(self) -> dict[Key, Row]:
+        """The same under their new keys, in a dictionary of the caller's own. Equal keys raise IntegrityError."""
+        return rekeyed(self.origin, self.store, self.rows(), None)
+
+    def filled(self) -> TableStore:
+        """The private table, ready for statements."""
+        if not self.is_filled:
+            self.fill(self.rows_by_new_key())
+        return self.store
+
+    @in_own_context
+    def fill(self, rows: dict[Key, Row]) -> None:
+        """Give the private table these rows."""
+        self.store.load(rows)
+        for index in self.store.indexes.values():
+            index.rebuild()
+        self.is_filled = True

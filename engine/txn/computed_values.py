@@ -1,0 +1,63 @@
+"""The column values that the origin of DDL has computed, stored in chunks so that no single call handles a whole table."""
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import Final
+
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.types.codec import pack, unpack_tuples
+
+_CHUNK_BYTES: Final = 128 * 1024
+_CHUNK_ROWS: Final = 4096
+
+
+class ComputedValues:
+    """Tuples of values by row key. Each chunk is encoded and decoded at most once, and overrides earlier ones."""
+
+    __slots__ = ("_by_key", "_chunks", "_decoded", "_unpacked")
+
+    def __init__(self, chunks: Iterable[bytes] = ()) -> None:
+        self._chunks = list(chunks)
+        self._decoded = 0
+        self._by_key: dict[Key, Row] = {}
+        self._unpacked: list[dict[Key, Row]] = []
+
+    def __eq__(self, other: object) -> bool:
+        return self is other or (isinstance(other, ComputedValues) and self.chunks() == other.chunks())
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def add(self, values: Iterable[tuple[Key, Row]]) -> None:
+        """Add or replace the values of some rows."""
+        by_key, values = self.by_key(), iter(values)
+        while batch := dict(islice(values, _CHUNK_ROWS)):
+            by_key.update(batch)
+            self._unpacked.append(batch)
+
+    def by_key(self) -> dict[Key, Row]:
+        """All values. Invalid chunks raise ProtocolError."""
+        while self._decoded < len(self._chunks):
+            try:
+                self._by_key.update(zip(*unpack_tuples(self._chunks[self._decoded]), strict=True))
+            except (TypeError, ValueError) as problem:
+                raise ProtocolError(f"invalid column values: {problem}") from problem
+            self._decoded += 1
+        return self._by_key
+
+    def chunks(self) -> list[bytes]:
+        """The encoded values. Later calls return the same chunks, followed by those of added values."""
+        while self._unpacked:
+            packed = _packed(list(self._unpacked[0]), list(self._unpacked[0].values()))
+            self._chunks += packed
+            self._decoded = len(self._chunks)
+            del self._unpacked[0]
+        return list(self._chunks)
+
+
+def _packed(keys: list[Key], values: list[Row]) -> list[bytes]:
+    chunk = pack([keys, values])
+    if len(chunk) <= _CHUNK_BYTES or len(keys) == 1:
+        return [chunk]
+    size = max(len(keys) * _CHUNK_BYTES // len(chunk), 1)
+    return [pack([keys[at : at + size], values[at : at + size]]) for at in range(0, len(keys), size)]

@@ -1,0 +1,154 @@
+"""Describes how DDL turns the rows of a table into those of its new definition, without any SQL expression.
+
+Each new column takes an old value, a constant, or a value that the origin has computed for that row. Applying a mapping
+therefore has the same result on every node and in every version (R14).
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.computed_values import ComputedValues
+from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.array import Array
+
+
+class Source(NamedTuple):
+    """Where the values of a new column come from.
+
+    Attributes:
+        position: of the old column, or None. For a computed column, it is the one whose values may be unchanged.
+        constant: the value of all rows, if there is no position.
+        labels: the renamed labels, if enum values need their places in a changed type.
+        is_computed: an expression gives the value.
+    """
+
+    position: int | None = None
+    constant: Any = None
+    labels: Mapping[str, str] | None = None
+    is_computed: bool = False
+
+    def then(self, later: "Source", sql_type: SqlType) -> "Source":
+        """The source of a column that a `later` action derives from this one."""
+        if later.is_computed:
+            return Source(self.position if self.labels is None else None, is_computed=True)
+        if later.labels is None:
+            return self
+        if self.is_computed:
+            return Source(is_computed=True)
+        if self.position is None:
+            return Source(constant=relabelled(sql_type, self.constant, later.labels))
+        earlier = self.labels or {}
+        added = {old: new for old, new in later.labels.items() if old not in earlier.values()}
+        return Source(self.position, labels=added | {old: later.labels.get(new, new) for old, new in earlier.items()})
+
+
+def relabelled(sql_type: SqlType, value: Any, renamed: Mapping[str, str]) -> Any:
+    """An enum value, or an array of them, as a value of a changed type."""
+    if value is None:
+        return None
+    if sql_type.element is not None:
+        return Array(
+            relabelled(sql_type if isinstance(part, Array) else sql_type.element, part, renamed) for part in value
+        )
+    return sql_type.parse(renamed.get(value.label, value.label))
+
+
+@dataclass(frozen=True, slots=True)
+class RowMapping:
+    """The conversion of a table's rows.
+
+    Attributes:
+        sources: one for each new column.
+        computed: the values of the computed columns, by the old key of each row.
+    """
+
+    sources: tuple[Source, ...]
+    computed: ComputedValues = field(default_factory=ComputedValues)
+
+    @staticmethod
+    def unchanged(table: Table) -> "RowMapping":
+        """The mapping that keeps all values."""
+        return RowMapping(tuple(map(Source, range(len(table.columns)))))
+
+    @property
+    def has_computed(self) -> bool:
+        """Whether a column is computed."""
+        return any(source.is_computed for source in self.sources)
+
+    def row_change(self, old: Table, new: Table) -> RowChange | None:
+        """The function of an old row, followed by its computed values. None if it would return its argument."""
+        if self.sources == RowMapping.unchanged(old).sources:
+            return None
+        constants: Row = ()
+        positions, width = [], len(old.columns) + sum(source.is_computed for source in self.sources)
+        computed = iter(range(len(old.columns), width))
+        for source in self.sources:
+            if source.is_computed:
+                positions.append(next(computed))
+            elif source.position is not None:
+                positions.append(source.position)
+            else:
+                positions.append(width + len(constants))
+                constants += (source.constant,)
+        return self._with_labels(_picker(positions, constants, width), new)
+
+    def _with_labels(self, change: RowChange, new: Table) -> RowChange:
+        columns = zip(self.sources, new.column_types, strict=True)
+        changed = [(at, kind, source.labels) for at, (source, kind) in enumerate(columns) if source.labels is not None]
+
+        def with_labels(row: Row) -> Row:
+            values = list(change(row))
+            for at, sql_type, labels in changed:
+                values[at] = relabelled(sql_type, values[at], labels)
+            return tuple(values)
+
+        return with_labels if changed else change
+
+    def convert(self, rows: Mapping[Key, Row], old: Table, new: Table) -> Mapping[Key, Row]:
+        """The new rows under their old keys. `rows` may be any part of the table."""
+        change = self.row_change(old, new)
+        if change is None:
+            return rows
+        if self.has_computed:
+            computed = self.computed.by_key()
+            try:
+                return {key: change(row + computed[key]) for key, row in rows.items()}
+            except KeyError:
+                raise ProtocolError(f"the new values of table {old.name} are incomplete") from None
+        return dict(zip(rows, map(change, rows.values()), strict=True))
+
+    def to_wire(self) -> list[Any]:
+        """Encode the mapping for the codec."""
+        sources = [
+            [position, constant, None if labels is None else list(labels.items()), is_computed]
+            for position, constant, labels, is_computed in self.sources
+        ]
+        return [sources, self.computed.chunks()]
+
+    @staticmethod
+    def from_wire(packed: Any) -> "RowMapping":
+        """Decode the result of `to_wire`, unpacked as tuples. Invalid input raises TypeError or ValueError."""
+        sources, chunks = packed
+        return RowMapping(
+            tuple(
+                Source(position, constant, None if labels is None else dict(labels), bool(is_computed))
+                for position, constant, labels, is_computed in sources
+            ),
+            ComputedValues(chunks),
+        )
+
+
+def _picker(positions: list[int], constants: Row, width: int) -> RowChange:
+    """The function that takes these positions of a row of `width` values, followed by the constants."""
+    if positions == list(range(width + len(constants))):
+        return lambda row: row + constants
+    if len(positions) < 2:
+        return lambda row: tuple([(row + constants)[at] for at in positions])
+    pick = itemgetter(*positions)
+    return (lambda row: pick(row + constants)) if constants else pick

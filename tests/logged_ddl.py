@@ -1,0 +1,38 @@
+"""DDL as a log applies it, for tests that drive engines without a cluster."""
+
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, marked
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import Error
+from exdbsql.schema.types import codec
+
+
+def execute_ddl(transaction, text):
+    for statement in parse_ddl(text, transaction.dictionary.types):
+        transaction.execute_ddl(statement, text)
+
+
+def apply_prepared(database, position, prepared, *, is_origin=False):
+    """Apply a prepared commit with DDL from its encoded form."""
+    resolved = ResolvedDdl.from_bytes(prepared.definitions.resolved.to_bytes())
+    return database.apply_ddl(
+        position, 0, resolved, WriteSet.from_bytes(prepared.to_bytes()), prepared if is_origin else None
+    )
+
+
+def apply_ddl(database, position, text):
+    """Resolve statements on a database and apply them there. Return the error of either step, or None."""
+    transaction = database.begin()
+    try:
+        execute_ddl(transaction, text)
+        prepared = database.prepare_commit(transaction)
+    except Error as error:
+        transaction.end()
+        return error
+    return apply_prepared(database, position, prepared, is_origin=True)
+
+
+def text_entry(text, rules=LEVEL_1_RULES):
+    """The entry of a statement in autocommit on a node of feature level 1."""
+    return codec.pack(["ddl1", marked(text, rules)])
