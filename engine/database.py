@@ -28,11 +28,10 @@ from exdbsql.engine.txn.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
-from exdbsql.schema.errors import ConflictError, Error, InternalError, ProgrammingError
+from exdbsql.schema.errors import ConflictError, Error, InternalError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, TableKind
-from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 
 
 class Database(EngineState):
@@ -280,27 +279,13 @@ class Database(EngineState):
 
     # Sequences
 
-    def apply_sequence_take(self, position: int, sequence_id: int, number: int) -> range | Error:
-        """Apply a log entry that allocates sequence values. Return the values or a deterministic error."""
+    def apply_to_sequences(self, position: int, change: Callable[[], object]) -> object:
+        """Apply a log entry that changes only the position of a sequence. Return the result of `change`."""
         with self.commit_lock:
             self._require_later(position)
             self.certification.advance(position)
             self.head = (self.head[0], position)
-            for sequence in self.dictionary.sequences.values():
-                if sequence.id == sequence_id:
-                    try:
-                        return self.sequences.take(sequence, number)
-                    except Error as error:
-                        return error
-        return ProgrammingError(f"sequence number {sequence_id} does not exist", sqlstate=UNDEFINED_TABLE)
-
-    def apply_sequence_set(self, position: int, sequence_id: int, upcoming: int) -> None:
-        """Apply a log entry that sets the next value of a sequence."""
-        with self.commit_lock:
-            self._require_later(position)
-            self.certification.advance(position)
-            self.head = (self.head[0], position)
-            self.sequences.set(sequence_id, upcoming)
+            return change()
 
     def export_replicated(self, max_rows: int = 0, max_bytes: int = 0) -> Iterator[bytes]:
         """The replicated state as chunks; :func:`exdbsql.engine.replication.replicated_state.export_replicated`."""

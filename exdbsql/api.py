@@ -37,6 +37,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.replication.cluster_seed import ClusterSeed
 from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.replication.logged_sequences import ReplicatedSequences
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.ddl.files import canonical
@@ -366,6 +367,7 @@ def join_cluster(
         first_command=None if seed is None else lambda: seed.pending_command(engine, node.feature_level),
         restored=None if staged is None else staged.replicated_state(params),
         peer_service=replication.sql_addresses,
+        sequences=ReplicatedSequences(engine.sequences),
     )
     if staged is not None:
         staged.load_own_rows(engine)

@@ -48,6 +48,7 @@ class Departure:
         """
         runtime = self._runtime
         runtime.proposals.ended_by = proposals.STOP
+        runtime.locks.return_values()
         self.is_stopping = True
         for node_id in runtime.connected():
             self.tell(node_id)
@@ -69,6 +70,7 @@ class Departure:
     def hear(self, node_id: int) -> None:
         """Record another node's stop request."""
         self.also_stopping |= {node_id}
+        self._runtime.locks.return_values(at_once=False)
 
     def forget(self, node_id: int) -> None:
         """Discard the stop request of a disconnected node."""
@@ -100,6 +102,7 @@ class Departure:
         """Stop only this node, after transferring leadership and allowing pending messages to be sent."""
         runtime = self._runtime
         runtime.proposals.ended_by = proposals.CLOSE
+        runtime.locks.return_values()
         if runtime.status.role != "leader" or len(runtime.status.present) < 2:
             runtime.finish()
             return
@@ -111,6 +114,7 @@ class Departure:
         """Take this node off the member list; the incarnation ends once that is done, or cannot be within `timeout_s`."""
         runtime = self._runtime
         runtime.proposals.ended_by = proposals.DETACH
+        runtime.locks.return_values()
         runtime.replica.leave()
         runtime.ready_loop.schedule_run()
         asyncio.get_running_loop().call_later(timeout_s, self._left)

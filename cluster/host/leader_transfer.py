@@ -145,6 +145,7 @@ class ContentionTransfer:
             log.info(
                 "node %d is delayed by GIL contention: transferring leadership to node %d", runtime.node_id, successor
             )
+            runtime.locks.return_values()
             runtime.replica.transfer_leadership(successor)
 
     def received(self, node_id: int, frame: Frame) -> None:

@@ -5,7 +5,7 @@ from typing import cast
 
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.listener import Listener
-from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.client import LockClient, SequenceCall
 from exdbsql.cluster.locks.table import LockInfo, LockRequest, Owner
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call, Request
@@ -17,7 +17,7 @@ class LockCalls:
     def __init__(self, listener: Listener, require_quorum: Callable[[], None], weak: WeakLocks) -> None:
         self.weak = weak
         self._listener = listener
-        self._require_quorum = require_quorum
+        self.require_quorum = require_quorum
 
     @property
     def client(self) -> LockClient:
@@ -36,10 +36,16 @@ class LockCalls:
         self._listener.run_or_put(call)
         return call.result if isinstance(call.result, int) else call
 
+    def call(self, wanted: SequenceCall) -> Call:
+        """Ask the sequence server; see :meth:`LockClient.call`. The caller must be shielded from cancellation."""
+        call: Request = self._request(lambda: self.client.call(wanted, call.settle))
+        self._listener.run_or_put(call)
+        return call
+
     def poll(self, request: LockRequest) -> None:
         """Raise NoQuorumError or ClusterStoppedError if a waiting request cannot be answered."""
         del request
-        self._require_quorum()
+        self.require_quorum()
 
     def unlock(self, request: LockRequest) -> None:
         """Undo a request."""

@@ -6,7 +6,9 @@ from typing import Any
 from exdbsql.cluster.features import TABLE_LOCKS, MemberLevels
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
+from exdbsql.cluster.host.sequence_host import NodeSequenceHost
 from exdbsql.cluster.locks.messages import LOCK_LEVEL
+from exdbsql.cluster.locks.sequences import SequenceServer, SequenceStore
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.transport.frames import LOCKS
@@ -16,7 +18,10 @@ from exdbsql.schema.errors import ClusterStoppedError
 class NodeLockHost:
     """The :class:`~exdbsql.cluster.locks.service.LockHost` of one runtime."""
 
-    def __init__(self, ready_loop: ReadyLoop, levels: MemberLevels, weak: WeakLocks) -> None:
+    def __init__(
+        self, ready_loop: ReadyLoop, levels: MemberLevels, weak: WeakLocks, sequences: SequenceStore | None = None
+    ) -> None:
+        self._sequences = sequences
         self._ready_loop = ready_loop
         self._core = ready_loop.replica.core
         self._levels = levels
@@ -44,6 +49,21 @@ class NodeLockHost:
         """End all waits, and the holders of advisory locks."""
         self.advisory.close()
         self.service.client.close(ClusterStoppedError("this node's cluster runtime stopped during a lock wait"))
+
+    def sequence_server(self, term: int) -> SequenceServer | None:
+        """A new sequence server, if this node leads."""
+        if self._sequences is None or self._core.leader != self._core.id:
+            return None
+        host = NodeSequenceHost(self._ready_loop, self._sequences, self.now, self.service.flush)
+        return SequenceServer(term, self._sequences, host)
+
+    def return_values(self, *, at_once: bool = True) -> None:
+        """Before this node stops leading, propose to return its unused sequence values. `at_once` runs the Ready loop."""
+        server = self.service.server
+        if server is not None and server.sequences is not None:
+            server.sequences.return_all()
+            if at_once:
+                self._ready_loop.run()
 
     def _supports_locks(self, node_id: int) -> bool:
         return self._levels.known.get(node_id, 0) >= LOCK_LEVEL

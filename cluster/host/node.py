@@ -34,6 +34,7 @@ from exdbsql.cluster.host.proposals import TAKEN_OFF, leaving_error
 from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.host.tracing import TRACING
 from exdbsql.cluster.information import ClusterInfo, ClusterState, MemberInfo, NodeInfo, QuorumReport
+from exdbsql.cluster.locks.sequences import SequenceStore
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, ModeMask, wrong
 from exdbsql.cluster.replica.disk import LogDisk
 from exdbsql.cluster.replica.machine import CountedMachine
@@ -81,6 +82,7 @@ class ClusterNode:
             nodes may propose theirs, so the state machine must reject all but the first.
         restored: the state from a backup with which an in-memory node starts.
         peer_service: answers `send_to_peer` of other nodes.
+        sequences: the sequences of `state_machine`, whose values this node gives out in order while it leads.
 
     Attributes:
         node_id: its id.
@@ -109,10 +111,11 @@ class ClusterNode:
         first_command: Callable[[], bytes | None] | None = None,
         restored: Saved | None = None,
         peer_service: PeerService | None = None,
+        sequences: SequenceStore | None = None,
     ) -> None:
         params = usable(params)
         self.node_id = params.nodeId
-        self._machine = CountedMachine(params.nodeId, state_machine, synchronised, first_command)
+        self._machine = CountedMachine(params.nodeId, state_machine, synchronised, first_command, sequences)
         self._runtimes = RuntimeFactory(
             params,
             self._machine,

@@ -183,7 +183,7 @@ class Runtime:
         self.progress = MemberProgress(self.node_id, self.send_control)
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
         self.departure = Departure(self)
-        self.locks = NodeLockHost(self.ready_loop, self.levels, weak_locks)
+        self.locks = NodeLockHost(self.ready_loop, self.levels, weak_locks, machine.sequences)
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
         self.contention_transfer = ContentionTransfer(self)
         self.reachability_transfer = ReachabilityTransfer(self)

@@ -4,12 +4,31 @@ A grant carries the server's commit index. The session learns of the grant once 
 it sees what the previous holder committed.
 """
 
-from collections.abc import Callable, Collection, Hashable
+from collections.abc import Callable, Collection, Hashable, Sequence
+from typing import NamedTuple
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
+from exdbsql.cluster.locks.sequences import UNORDERED, Drawn, Ticket
 from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, LockTable, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
+
+
+class SequenceCall(NamedTuple):
+    """A session's request to the sequence server.
+
+    Attributes:
+        number: the values to draw, or to give back if there is a `ticket`. 0 asks for the position.
+        locks: row locks to take with the values, if they are all free.
+        spaces: the row spaces in which the values are locked too.
+    """
+
+    owner: Owner
+    sequence_id: int
+    number: int
+    ticket: Ticket | None = None
+    locks: Sequence[LockRequest] = ()
+    spaces: Sequence[Space] = ()
 
 
 class LockClient:
@@ -34,6 +53,7 @@ class LockClient:
         self._count = 0
         self._pending: dict[Owner, tuple[int, tuple[LockRequest, ...]]] = {}
         self._unapplied: dict[Owner, tuple[int, tuple[LockRequest, ...]]] = {}
+        self._calls: dict[Owner, tuple[int, SequenceCall, Callable[[object], object]]] = {}
         self._contested: tuple[int, Collection[Hashable]] | None = None
         self._held = LockTable()
 
@@ -50,6 +70,19 @@ class LockClient:
             self._send((messages.ACQUIRE, self._count, self._encode(requests[0])))
         else:
             self._send((messages.ACQUIRE_ALL, self._count, tuple(map(self._encode, requests))))
+
+    def call(self, call: SequenceCall, notify: Callable[[object], object]) -> None:
+        """Ask the sequence server. `notify` receives an error, or the answer, the granted locks and their outcome."""
+        if self.has_level_1_server:
+            notify((UNORDERED, (), GRANTED))
+            return
+        self._count += 1
+        self._calls[call.owner] = self._count, call, notify
+        head = (call.owner[1], self._count, call.sequence_id, call.number)
+        if call.ticket is None:
+            self._send((messages.DRAW, *head, tuple(map(self._encode, call.locks)), tuple(call.spaces)))
+        else:
+            self._send((messages.GIVE_BACK, *head, call.ticket))
 
     def _encode(self, request: LockRequest) -> Message:
         return messages.to_wire(request, for_level_1=self.has_level_1_server)
@@ -69,6 +102,7 @@ class LockClient:
     def _withdraw(self, owner: Owner) -> None:
         self._pending.pop(owner, None)
         self._unapplied.pop(owner, None)
+        self._calls.pop(owner, None)
 
     def holds(self, request: LockRequest) -> bool:
         """Whether a granted lock is neither released nor known to be lost. Any thread may call it."""
@@ -92,6 +126,9 @@ class LockClient:
         self._send((messages.RECLAIM, tuple(map(self._encode, self._held.held())), self._applied()))
         for _, requests in list(self._pending.values()):
             self.acquire(*requests)
+        calls, self._calls = self._calls, {}
+        for _, call, notify in calls.values():
+            self.call(call, notify)
 
     def close(self, error: Exception) -> None:
         """End all waits with an error, because the node leaves its cluster."""
@@ -99,6 +136,8 @@ class LockClient:
         self._weak.keep_contested((), cluster_wide=True)
         for _, requests in (*self._pending.values(), *self._unapplied.values()):
             requests[0].notify(error)
+        for _, _, notify in self._calls.values():
+            notify(error)
 
     def receive(self, message: Message) -> None:
         """Handle the server's message. A malformed one raises TypeError or ValueError."""
@@ -107,6 +146,10 @@ class LockClient:
                 owner = (self._node_id, session)
                 if owner in self._pending and self._pending[owner][0] == number:
                     self._settle(self._pending.pop(owner)[1], outcome, position)
+            case (messages.DRAWN, session, number, answer, int() | None as position):
+                owner = (self._node_id, session)
+                if owner in self._calls and self._calls[owner][0] == number:
+                    self._settle_call(*self._calls.pop(owner)[1:], answer, position)
             case (messages.GUARDED, spaces):
                 self.guarded = frozenset(spaces)
             case (messages.CONTESTED, int(serial), tables, int(position)):
@@ -135,6 +178,22 @@ class LockClient:
             self._unapplied[requests[0].owner] = (position, requests)
         else:
             requests[0].notify(outcome)
+
+    def _settle_call(
+        self, call: SequenceCall, notify: Callable[[object], object], answer: Message | int, position: int | None
+    ) -> None:
+        if isinstance(answer, int) or not call.number:
+            notify((answer, (), GRANTED))
+            return
+        drawn = Drawn(*answer)
+        if position is None:
+            notify((drawn, (), GRANTED))
+            return
+        requests = (*call.locks, *messages.value_locks(call.owner, call.spaces, drawn.values))
+        requests[0].notify = lambda outcome: notify(
+            outcome if isinstance(outcome, Exception) else (drawn, requests, outcome)
+        )
+        self._settle(requests, GRANTED, position)
 
     def advance(self) -> None:
         """Report the grants, and end the contests, whose position has been applied."""

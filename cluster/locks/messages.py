@@ -1,9 +1,10 @@
 """The messages between a node's lock client and the lock server. Each is a tuple that starts with its kind."""
 
+from collections.abc import Iterable
 from typing import Final
 
 from exdbsql.cluster.locks.channel import Message
-from exdbsql.cluster.locks.table import LockRequest
+from exdbsql.cluster.locks.table import LockRequest, Owner, Space
 from exdbsql.schema.base.lock_modes import (
     ACCESS_SHARE_LOCK,
     COMMIT,
@@ -42,6 +43,13 @@ CONTESTED: Final = 9
 """From the server: a serial number, all tables with strong locks, and the position to apply before others are free."""
 REPORT: Final = 10
 """The answer: the serial number, the weak locks on those tables, and the applied position."""
+DRAW: Final = 11
+"""A session number, a request number, a sequence id, a number of values, lock requests, and row spaces in which to lock
+the values. The locks are granted only if all are free. With 0 values, it asks for the sequence's position."""
+GIVE_BACK: Final = 12
+"""A session number, a request number, a sequence id, the number of unused values, and the ticket of their draw."""
+DRAWN: Final = 13
+"""The answer to both: the session number, the request number, the result, and the commit index if locks were granted."""
 
 _LEVEL_1_MODES: Final = {
     **dict.fromkeys((NO_KEY_UPDATE, FOR_UPDATE, UPDATED, REPLACED), EXCLUSIVE),
@@ -55,6 +63,11 @@ def to_wire(request: LockRequest, *, for_level_1: bool = False) -> Message:
     if for_level_1 and mode >= KEY_SHARE:
         mode, keys = (_LEVEL_1_MODES[mode], keys) if mode in _LEVEL_1_MODES else (ACCESS_SHARE_LOCK, ())
     return (request.owner[1], request.space, tuple(keys), mode, request.waits, request.for_session, request.lease_s)
+
+
+def value_locks(owner: Owner, spaces: Iterable[Space], values: range) -> list[LockRequest]:
+    """The locks of new rows whose keys are drawn values."""
+    return [LockRequest(owner, space, values, REPLACED) for space in spaces]
 
 
 def from_wire(node_id: int, fields: Message) -> LockRequest:

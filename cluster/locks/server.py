@@ -13,7 +13,8 @@ from typing import Final
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
-from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable, Space
+from exdbsql.cluster.locks.sequences import UNORDERED, Answer, Drawn, SequenceServer
+from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable, Owner, Space
 from exdbsql.schema.base.lock_modes import ADVISORY, OBJECT_LOCKS, RELATIONS, UNREPORTED
 
 GRACE_S: Final = 2.0
@@ -30,11 +31,18 @@ class LockServer:
         nodes: the nodes that may have locks to reclaim.
         send: sends a message to a node.
         position: gives the log position that a node must apply before it uses a lock.
+        sequences: the term's sequence server, or None if this node does not lead.
     """
 
     def __init__(
-        self, now: float, nodes: Iterable[int], send: Callable[[int, Message], None], position: Callable[[int], int]
+        self,
+        now: float,
+        nodes: Iterable[int],
+        send: Callable[[int, Message], None],
+        position: Callable[[int], int],
+        sequences: SequenceServer | None,
     ) -> None:
+        self.sequences = sequences
         self.table = LockTable()
         self.table.now = now
         self._send = send
@@ -64,6 +72,9 @@ class LockServer:
             if held.owner[0] == node_id and held.space[0] == ADVISORY:
                 self.table.grant(LockRequest((-1, node_id), held.space, held.keys, held.mode, lease_s=LINGER_S))
         self.table.release_node(node_id)
+        if self.sequences is not None:
+            self.sequences.withdraw_node(node_id)
+            self.sequences.return_all()  # the nodes may be stopping one by one, and a return needs a quorum
         self._stop_awaiting({node_id})
 
     def tick(self) -> None:
@@ -71,6 +82,8 @@ class LockServer:
         if self.table.now >= self._grace_ends:
             self._stop_awaiting(set(self._awaited))
         self.table.expire()
+        if self.sequences is not None:
+            self.sequences.tick()
 
     def end_contests(self) -> None:
         """Tell the nodes if a table has lost its last strong lock."""
@@ -124,16 +137,45 @@ class LockServer:
                 self.table.release((node_id, -serial))
             case (messages.UNLOCK, fields, applied):
                 self._note_applied(applied)
-                self.table.unlock(messages.from_wire(node_id, fields))
+                request = messages.from_wire(node_id, fields)
+                self._withdraw(request.owner)
+                self.table.unlock(request)
             case (messages.RELEASE, session, session_ends, applied):
                 self._note_applied(applied)
+                self._withdraw((node_id, session))
                 self.table.release((node_id, session), session_ends)
+            case (messages.DRAW, int(session), int(number), int(sequence_id), int(count), locks, spaces) if count >= 0:
+                requests = [messages.from_wire(node_id, fields) for fields in locks]
+                answer = partial(self._answer_draw, (node_id, session), number, requests, tuple(map(tuple, spaces)))
+                if self.sequences is None:
+                    answer(UNORDERED)
+                else:
+                    self.sequences.ask((node_id, session), sequence_id, count, answer)
+            case (messages.GIVE_BACK, int(session), int(number), int(sequence_id), int(count), ticket):
+                if self.sequences is not None:
+                    self.sequences.give_back(sequence_id, ticket, count)
+                self._send(node_id, (messages.DRAWN, session, number, UNORDERED, None))
             case _:
                 raise ValueError("unknown kind of message")
 
     def _acquire(self, number: int, requests: list[LockRequest]) -> None:
         self._contest(requests)
         self.table.acquire_all(requests, partial(self._answer, *requests[0].owner, number))
+
+    def _withdraw(self, owner: Owner) -> None:
+        if self.sequences is not None:
+            self.sequences.withdraw(owner)
+
+    def _answer_draw(
+        self, owner: Owner, number: int, requests: list[LockRequest], spaces: tuple[Space, ...], answer: Answer
+    ) -> None:
+        position = None
+        if isinstance(answer, Drawn):
+            requests = requests + messages.value_locks(owner, spaces, answer.values)
+            if requests and self.table.acquire_if_free(requests):
+                position = max(self._position(owner[0]), self._released_at)
+        result = answer if isinstance(answer, int) else tuple(answer)
+        self._send(owner[0], (messages.DRAWN, owner[1], number, result, position))
 
     def _note_applied(self, position: int) -> None:
         """A follower can know of a commit before the leader does."""

@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 from exdbsql.cluster.locks.channel import Channel, Epoch, Message
 from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.schema.errors import ProtocolError
@@ -30,6 +31,9 @@ class LockHost(Protocol):
 
     def has_weak_locks(self, node_id: int) -> bool:
         """Whether a node knows weak table locks and all row lock modes."""
+
+    def sequence_server(self, term: int) -> SequenceServer | None:
+        """A new sequence server, if this node leads."""
 
     def transmit(self, node_id: int, packet: list[Any]) -> None:
         """Send a packet, which may be lost."""
@@ -65,9 +69,8 @@ class LockService:
             return
         if self.server is None:
             self._upstream = None
-            self.server = LockServer(
-                self._host.now(), [self._node_id, *peers], self._to_client, self._host.position_for
-            )
+            host, nodes = self._host, [self._node_id, *peers]
+            self.server = LockServer(host.now(), nodes, self._to_client, host.position_for, host.sequence_server(term))
             self.server.connect(self._node_id)
             self.client.connect()
         for gone in self._clients.keys() - peers:
@@ -80,6 +83,8 @@ class LockService:
         self.flush()
 
     def _stop_server(self, term: int) -> None:
+        if self.server is not None and self.server.sequences is not None:
+            self.server.sequences.close()
         self._term, self.server = term, None
         self._clients.clear()
         if self._upstream is not None and self._upstream.epoch[0] < term:

@@ -185,6 +185,14 @@ class LockTable:
                 return
         notify(GRANTED)
 
+    def acquire_if_free(self, requests: list[LockRequest]) -> bool:
+        """Grant all the requests if none of them would wait. Otherwise grant none."""
+        if any(self._holders(request) or (self._waiting and self._ahead(request)) for request in requests):
+            return False
+        for request in requests:
+            self.acquire(request)
+        return True
+
     def _is_busy(self, request: LockRequest) -> bool:
         """Whether a blocked request is refused. One that must not wait still awaits the reports of the nodes."""
         if request.waits:

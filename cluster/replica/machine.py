@@ -6,6 +6,7 @@ first start. An attach that finds no cluster, or the wrong one, therefore loses 
 
 from collections.abc import Callable, Iterator, Sequence
 
+from exdbsql.cluster.locks.sequences import SequenceStore
 from exdbsql.cluster.state_machine import Origin, Part, StateMachine
 
 
@@ -15,6 +16,7 @@ class CountedMachine:
     Attributes:
         committed: transactions of other nodes that were applied here.
         rolled_back: transactions of other nodes that were void.
+        sequences: the state machine's sequences, if it has any.
     """
 
     def __init__(
@@ -23,8 +25,10 @@ class CountedMachine:
         machine: StateMachine,
         synchronised: Callable[[], object] = lambda: None,
         first_command: Callable[[], bytes | None] | None = None,
+        sequences: SequenceStore | None = None,
     ) -> None:
         """`synchronised` and `first_command` are called by `settle`; see ``ClusterNode``."""
+        self.sequences = sequences
         self.committed = 0
         self.rolled_back = 0
         self._node_id = node_id

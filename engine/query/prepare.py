@@ -54,6 +54,7 @@ from exdbsql.schema.errors import DataError, Error, NotSupportedError, Programmi
 from exdbsql.schema.model.access import Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
+from exdbsql.schema.model.table import Sequence as SequenceDefinition
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
@@ -106,7 +107,7 @@ class PreparedStatement:
         table_locks: the weak locks that it takes.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it finishes quickly and never blocks.
-        sequence_demand: for a short change, the number of values that it takes, by sequence ID.
+        sequence_demand: for a short change, the number of values that it takes, by sequence.
         is_index_read: whether it reads one index range and never blocks.
     """
 
@@ -132,7 +133,7 @@ class PreparedStatement:
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
     is_index_read: Lazy[bool] = field(repr=False, default_factory=Lazy)
-    sequence_demand: Lazy[dict[int, int]] = field(repr=False, default_factory=Lazy)
+    sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
 
     def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:

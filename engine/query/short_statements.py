@@ -95,15 +95,15 @@ def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
     return _has_few_rows(parts, dictionary) and _is_quick(parts, dictionary)
 
 
-def sequence_demand(bound: BoundStatement, dictionary: Dictionary) -> dict[int, int]:
-    """The number of values that one run of a short change takes, by sequence ID."""
-    demand: dict[int, int] = {}
+def sequence_demand(bound: BoundStatement, dictionary: Dictionary) -> dict[Sequence, int]:
+    """The number of values that one run of a short change takes, by sequence."""
+    demand: dict[Sequence, int] = {}
     if isinstance(bound.change, (Insert, Update, Delete)):
         parts = list(walk(tuple(_expressions(bound.change, dictionary))))
         rows = max((len(part.rows) for part in parts if isinstance(part, Values)), default=1)
         for part in parts:
             if isinstance(part, Call) and (sequence := _sequence_of(part, dictionary)) is not None:
-                demand[sequence.id] = demand.get(sequence.id, rows - 1) + 1
+                demand[sequence] = demand.get(sequence, rows - 1) + 1
     return demand
 
 

@@ -7,6 +7,7 @@ The history lets the new node certify like the others at once (R2). The chunks h
     ["rows", table id, keys or None if rows tell them, rows]      any number
     ["memory", [[position, origin node, table id, keys], ...]]       any number, in order of positions
     ["sequences", [[id, next value], ...]]
+    ["sequence versions", [[id, version, distance], ...]]            from feature level 2 on
     ["end", number of rows]
 
 Export uses a read-only transaction, so later entries can be applied meanwhile. A complete snapshot is installed as one
@@ -50,7 +51,10 @@ def export_replicated(database: "EngineState", max_rows: int = 0, max_bytes: int
         transaction = database.begin(read_only=True)
         memory = list(database.certification.entries)
         dictionary, tables = database.dictionary, database.tables
-        sequences = sorted(database.sequences.upcoming.items())
+        sequences = {
+            "sequences": sorted(database.sequences.upcoming.items()),
+            "sequence versions": database.sequences.versions(),
+        }
     chunks = _chunks(transaction, dictionary, tables, memory, sequences, max_rows or ROWS_PER_CHUNK, max_bytes)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
     return chunks
@@ -61,7 +65,7 @@ def _chunks(
     dictionary: Dictionary,
     tables: Mapping[str, TableStore],
     memory: list[Remembered],
-    sequences: list[tuple[int, int]],
+    sequences: Mapping[str, object],
     max_rows: int,
     max_bytes: int,
 ) -> Iterator[bytes]:
@@ -76,8 +80,7 @@ def _chunks(
                 transaction.end()  # each commit keeps versions for it
             sent += len(rows)
             yield from table_chunks(store, rows, max_rows, max_bytes)
-        if sequences:
-            yield pack(["sequences", sequences])
+        yield from (pack([kind, content]) for kind, content in sequences.items() if content)
         for entries in _memory_batches(memory, {id(store.touched) for store in live}, KEYS_PER_ROW * max_rows):
             yield from _memory_chunks(entries, max_bytes)
         yield pack(["end", sent])
@@ -149,6 +152,7 @@ class _Arrived:
     key_functions: dict[int, Callable[[Row], Key] | None] = field(default_factory=dict)
     memory: list[tuple[int, int, int, list[Key]]] = field(default_factory=list)
     sequences: dict[int, int] = field(default_factory=dict)
+    sequence_versions: list[tuple[int, int, int | None]] = field(default_factory=list)
 
 
 def position_of(first_chunk: bytes) -> int | None:
@@ -177,7 +181,7 @@ def import_replicated(
     with database.commit_lock:
         adopt(database, arrived.dictionary, rows=lambda: _publish_rows(database, arrived, committed))
         database.state_replaced_at = database.head[0]
-        database.sequences.replace(arrived.sequences)
+        database.sequences.replace(arrived.sequences, arrived.sequence_versions)
         _install_history(database, arrived.memory)
     database.prune()
 
@@ -220,6 +224,8 @@ def _receive(chunks: Iterable[bytes]) -> _Arrived:
                 _read_memory(arrived, parts)
             elif kind == "sequences":
                 arrived.sequences = {int(one): int(upcoming) for one, upcoming in parts[0]}
+            elif kind == "sequence versions":
+                arrived.sequence_versions = [(int(one), int(n), gap and int(gap)) for one, n, gap in parts[0]]
             elif kind == "end":
                 ended = sum(map(len, arrived.rows.values())) == parts[0]
             else:

@@ -8,6 +8,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
 
 if TYPE_CHECKING:
+    from exdbsql.engine.txn.session_sequences import OrderedSource
     from exdbsql.engine.txn.transaction import Transaction
 
 
@@ -19,6 +20,10 @@ class RowLocker(Protocol):
     """
 
     selected: list[tuple[TableStore, Sequence[Key], int]]
+
+    @property
+    def ordered(self) -> "OrderedSource | None":
+        """The session's source of ordered sequence values, or None if it uses the node's blocks."""
 
     def begin_statement(self) -> None:
         """Prepare for the requests of a new statement."""

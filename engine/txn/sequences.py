@@ -5,16 +5,19 @@ As in PostgreSQL, allocation is not rolled back and causes no conflicts.
 A cluster node allocates a block of values with one log entry, which advances the sequence on every node (R2). A single
 writer gets consecutive values. The unused part of a block is lost when its node stops. The block size starts at `BLOCK`
 and doubles up to `LARGEST_BLOCK`, unless CACHE sets it. ``setval`` and RESTART are also log entries, and invalidate all
-blocks.
+blocks. The leader takes the values of ordered sessions in the same way (R13).
+
+From feature level 2 on, the replicated state also has each sequence's *version*, which counts its moves, and the
+distance from its last value. The log can then take back unused values, and continue exactly after a new increment.
 
 A durable database logs its restart position `AHEAD` values in advance.
 
 A sequence created in a transaction is private until the commit, which also carries its position.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from operator import length_hint
+from operator import attrgetter, length_hint
 from typing import Final, Protocol
 
 from exdbsql.schema.base.coercion_rules import follows_level_2
@@ -41,6 +44,10 @@ UNUSED: Final = 0
 
 _READY: Final = 128
 NONE_READY: Final[Iterator[int]] = iter(())
+_STEPPING: Final = attrgetter("increment", "minimum", "maximum", "cycle", "cache")
+
+Position = tuple[int, int | None]
+"""The next value, and its distance from the last one. The distance is UNUSED if there is none, and None if unknown."""
 
 
 class SequenceLog(Protocol):
@@ -50,8 +57,8 @@ class SequenceLog(Protocol):
         """The next values, at most `number`."""
         ...
 
-    def set(self, sequence_id: int, upcoming: int) -> None:
-        """Set the next value of the sequence."""
+    def set(self, sequence_id: int, upcoming: int, increment: int | None) -> None:
+        """Set the next value of the sequence. `increment` is its distance from the last value, if known."""
         ...
 
 
@@ -62,7 +69,7 @@ class Detached:
         """Always refused: other nodes might give the same values."""
         raise _no_values()
 
-    def set(self, sequence_id: int, upcoming: int) -> None:
+    def set(self, sequence_id: int, upcoming: int, increment: int | None) -> None:
         """Always refused."""
         raise _no_values()
 
@@ -109,12 +116,16 @@ class SequenceValues:
             caller may take one without the lock, and calls `next` if there is none.
         keep: logs a restart position (id, next value) if `is_promised` confirms it under the commit lock. It is called
             with no lock held. None if the database is not durable.
+        has_versions: whether the cluster's log has reached feature level 2.
     """
 
     def __init__(self) -> None:
+        self.has_versions = False
+        self._versions: dict[int, int] = {}
+        self._generations: dict[int, object] = {}
         self._upcoming: dict[int, int] = {}
         self._increments: dict[int, int] = {}
-        """By id, the distance from the last value to the next one. Logs and snapshots do not have it."""
+        """By id, the distance from the last value to the next one. All nodes agree on it if there is a version."""
         self._too_close: dict[int, int] = {}
         """By id, a value to skip in a cluster, because it follows the last one by a former, smaller increment."""
         self.ready: dict[int, Iterator[int]] = {}
@@ -132,18 +143,47 @@ class SequenceValues:
             self._take_back(*self._ready_for)
             return dict(self._upcoming)
 
-    def first_unused(self, sequence: Sequence) -> int:
-        """The value after the last one that any node can have given.
-
-        It is exact unless another node holds the latest block, all of which then counts as used.
-        """
+    def position(self, sequence_id: int) -> Position | None:
+        """The position after all blocks, or None at the sequence's start."""
         with self._lock:
-            self._take_back(sequence.id)
-            upcoming, block = self._upcoming.get(sequence.id, sequence.start), self._blocks.get(sequence.id)
-            if block is None or block.reserved.stop != upcoming or sequence.cycle:
-                return upcoming
-            left = length_hint(block.values)
-            return block.last - (left - 1) * sequence.increment if left else upcoming
+            self._take_back(sequence_id)
+            upcoming = self._upcoming.get(sequence_id)
+            return None if upcoming is None else (upcoming, self._increments.get(sequence_id))
+
+    def last_value(self, sequence: Sequence, position: Position | None = None) -> tuple[int, bool]:
+        """The arguments of a setval that continues the sequence after the leader's `position`, or after this node's.
+
+        They are exact unless another node holds the latest block, all of which then counts as used.
+        """
+        upcoming, distance = position or self.position(sequence.id) or (sequence.start, UNUSED)
+        with self._lock:
+            block = self._blocks.get(sequence.id)
+            is_latest = block is not None and block.reserved.stop == upcoming and not sequence.cycle
+            if block is not None and is_latest and (left := length_hint(block.values)):
+                upcoming, distance = block.last - (left - 1) * sequence.increment, None
+        if distance is None:
+            distance = UNUSED if upcoming == sequence.start else sequence.increment
+        if distance and sequence.minimum <= upcoming - distance <= sequence.maximum:
+            return upcoming - distance, True
+        return upcoming, False
+
+    def generation(self, sequence_id: int) -> object:
+        """A token that this node replaces when the sequence is set or altered."""
+        with self._lock:
+            return self._generations.setdefault(sequence_id, object())
+
+    def version(self, sequence_id: int) -> int:
+        """The number of moves at feature level 2."""
+        return self._versions.get(sequence_id, 0)
+
+    def versions(self) -> list[tuple[int, int, int | None]]:
+        """The id, version and distance of each sequence that has a version, for a snapshot."""
+        with self._lock:
+            return [(one, version, self._increments.get(one)) for one, version in sorted(self._versions.items())]
+
+    def _count_move(self, sequence_id: int) -> None:
+        if self.has_versions:
+            self._versions[sequence_id] = self.version(sequence_id) + 1
 
     def _take_back(self, *sequence_ids: int) -> None:
         """Return the unused values in `ready`. One atomic call empties an iterator that other threads may hold."""
@@ -234,10 +274,10 @@ class SequenceValues:
             for sequence_id, upcoming in exact:
                 keep(sequence_id, upcoming)
 
-    def has_values(self, demand: Mapping[int, int]) -> bool:
-        """Whether this node's blocks hold the given number of values for each sequence ID."""
-        for sequence_id, count in demand.items():
-            block = self._blocks.get(sequence_id)
+    def has_values(self, demand: Mapping[Sequence, int]) -> bool:
+        """Whether this node's blocks hold the given number of values for each sequence."""
+        for sequence, count in demand.items():
+            block = self._blocks.get(sequence.id)
             if block is None or length_hint(block.values) < count:
                 return False
         return True
@@ -253,7 +293,20 @@ class SequenceValues:
             DataError: 2200H, the sequence is at its end.
         """
         with self._lock:
-            return self._take(sequence, number)
+            taken = self._take(sequence, number)
+            self._count_move(sequence.id)
+            return taken
+
+    def give_back(self, sequence: Sequence, version: int, upcoming: int, distance: int | None) -> None:
+        """Move back to a position within the values that were taken last, unless the version has changed since."""
+        with self._lock:
+            if self._versions.get(sequence.id) != version:
+                return
+            self._count_move(sequence.id)
+            self._increments.pop(sequence.id, None)
+            if distance is not None:
+                self._increments[sequence.id] = distance and sequence.increment
+            self._upcoming[sequence.id] = upcoming - distance + sequence.increment if distance else upcoming
 
     def _take(self, sequence: Sequence, number: int) -> range:
         taken = self._reach(sequence, number)
@@ -286,6 +339,8 @@ class SequenceValues:
             self._upcoming[sequence_id] = upcoming
             self._blocks.pop(sequence_id, None)
             self._kept.pop(sequence_id, None)
+            self._generations.pop(sequence_id, None)
+            self._count_move(sequence_id)
 
     def follow(self, before: Dictionary, after: Dictionary, *, in_cluster: bool) -> None:
         """After DDL, adapt the positions of altered sequences, and remove dropped ones."""
@@ -294,15 +349,16 @@ class SequenceValues:
         self.follow_options(before, after, in_cluster=in_cluster)
         ids = {sequence.id for sequence in after.sequences.values()}
         with self._lock:
-            for known in (self._upcoming, self._increments, self._too_close, self._blocks, self._kept):
+            shared = (self._upcoming, self._increments, self._versions)
+            for known in (*shared, self._too_close, self._blocks, self._kept, self._generations):
                 for gone in [one for one in known if one not in ids]:
                     del known[gone]
 
     def follow_options(self, before: Dictionary, after: Dictionary, *, in_cluster: bool = False) -> None:
         """Continue each altered sequence from its last value.
 
-        Nodes of a cluster may know different things about that value. Each adapts only its own blocks, and the shared
-        position stays (R2).
+        Below feature level 2, nodes may know different things about that value. Each adapts only its own blocks, and
+        the shared position stays (R2).
         """
         if before.sequences == after.sequences:
             return
@@ -312,13 +368,21 @@ class SequenceValues:
             for new in after.sequences.values():
                 if (old := former.get(new.id, new)) == new:
                     continue
-                self._kept.pop(new.id, None)
-                if in_cluster:
-                    self._adapt_block(old, new)
-                elif follows_level_2():
-                    self._adapt_position(old, new)
+                if in_cluster and self.has_versions and new.id not in self._versions:
+                    self._versions[new.id] = 0
+                    self._increments.pop(new.id, None)
+                if _STEPPING(old) != _STEPPING(new):
+                    self._adapt(old, new, in_cluster=in_cluster)
                 if new.id not in self._upcoming and old.start != new.start and follows_level_2():
                     self._keep_start(old, new)
+
+    def _adapt(self, old: Sequence, new: Sequence, *, in_cluster: bool) -> None:
+        self._kept.pop(new.id, None)
+        self._generations.pop(new.id, None)
+        if in_cluster:
+            self._adapt_block(old, new)
+        if self.has_versions if in_cluster else follows_level_2():
+            self._adapt_position(old, new)
 
     def _keep_start(self, old: Sequence, new: Sequence) -> None:
         """A new START WITH applies only to RESTART."""
@@ -329,7 +393,7 @@ class SequenceValues:
         """Drop this node's block, unless it is the newest one: no other node has given out a later value then."""
         block, upcoming = self._blocks.pop(new.id, _Block()), self._upcoming.get(new.id)
         is_reversed = old.increment * new.increment < 0
-        if self._increments.get(new.id):
+        if self._increments.get(new.id) and not self.has_versions:
             self._increments[new.id] = new.increment
             if abs(new.increment) > abs(old.increment) and not is_reversed:
                 self._too_close[new.id] = self._upcoming[new.id]
@@ -338,7 +402,10 @@ class SequenceValues:
         end = block.reserved[-1] + (1 if new.increment > 0 else -1)
         values = range(first - old.increment + new.increment, end, new.increment)
         if values and all(new.minimum <= value <= new.maximum for value in (values[0], values[-1])):
-            self._blocks[new.id] = _Block(iter(values), reserved=block.reserved, last=values[-1])
+            moved = range(block.reserved[-1], block.reserved[-1] + new.increment, new.increment)
+            self._blocks[new.id] = _Block(
+                iter(values), BLOCK, moved if self.has_versions else block.reserved, values[-1]
+            )
 
     def _adapt_position(self, old: Sequence, new: Sequence) -> None:
         upcoming, increment = self._upcoming.get(new.id, old.start), self._increments.get(new.id)
@@ -349,14 +416,17 @@ class SequenceValues:
         if increment:
             self._upcoming[new.id], self._increments[new.id] = upcoming - increment + new.increment, new.increment
 
-    def replace(self, upcoming: Mapping[int, int]) -> None:
-        """Install the sequence positions from another node."""
+    def replace(self, upcoming: Mapping[int, int], versions: Iterable[tuple[int, int, int | None]] = ()) -> None:
+        """Install the sequence positions, and the result of `versions`, from another node."""
         with self._lock:
             self._take_back(*self._ready_for)
             self._upcoming = dict(upcoming)
-            self._increments.clear()
-            self._blocks.clear()
-            self._kept.clear()
+            for known in (self._increments, self._versions, self._blocks, self._kept, self._generations):
+                known.clear()
+            for sequence_id, version, distance in versions:
+                self._versions[sequence_id] = version
+                if distance is not None:
+                    self._increments[sequence_id] = distance
 
 
 def after_value(sequence: Sequence, value: int, *, is_called: bool) -> int:

@@ -8,7 +8,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, Protocol
 from uuid import UUID, uuid4
 
-from exdbsql.engine.txn.sequences import SequenceValues, after_value
+from exdbsql.engine.txn.sequences import Position, SequenceValues, after_value
 from exdbsql.schema.base.identifiers import did_you_mean, fold, truncate_name
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import OperationalError, ProgrammingError
@@ -45,6 +45,22 @@ class SessionSettings(Protocol):
 
     def copy(self) -> "SessionSettings":
         """The current values, independent of the session."""
+
+
+class OrderedSource(Protocol):
+    """Gives a session its sequence values in cluster-wide order."""
+
+    def next(self, sequence: Sequence) -> int | None:
+        """The next value, or None if it must come from the node's block."""
+
+    def expect(self, rows: int) -> None:
+        """Note that the running statement is about to take a value for each of so many rows."""
+
+    def discard(self, sequence_id: int) -> None:
+        """Forget the values that the running statement has drawn in advance."""
+
+    def position(self, sequence: Sequence) -> Position | None:
+        """The leader's position of a sequence, or None if this node's must do."""
 
 
 class SessionValues:
@@ -104,6 +120,21 @@ class SessionValues:
         given.settings = None if self.settings is None else self.settings.copy()
         given.former = {one: iter(values) for one, values in statement.items()}
         return given
+
+    def for_rehearsal(self, sequence_id: int, placeholders: Iterator[int]) -> "SessionValues":
+        """Return the state for a trial run of a short statement, in which nextval gives placeholders."""
+        given = SessionValues()
+        given.path, given.locker, given.settings = self.path, self.locker, self.settings
+        given.current_user, given.session_user = self.current_user, self.session_user
+        given.former, given.statement = {sequence_id: placeholders}, {}
+        return given
+
+    def after_rehearsal(self, rehearsal: "SessionValues", sequence_id: int) -> list[int]:
+        """Make the real run reuse the UUIDs of the trial run. Return the placeholders that it took."""
+        taken = rehearsal.statement or {}
+        if _UUIDS in taken:
+            self.former[_UUIDS] = iter(taken[_UUIDS])
+        return taken.get(sequence_id, [])
 
     def note(self, sequence_id: int, value: int) -> None:
         """Record a result of nextval."""
@@ -181,10 +212,27 @@ class Sequences:
         if given.current_user != SUPERUSER and not identity:
             self._require(sequence, "USAGE", "UPDATE")
         value = next(given.former[sequence.id], None) if sequence.id in given.former else None
+        if value is None and log is not None and (ordered := self._ordered) is not None:
+            value = ordered.next(sequence)
         if value is None:
             value = values.next(sequence, log)
         given.note(sequence.id, value)
         return value
+
+    def expect(self, rows: int) -> None:
+        """Announce that each of so many rows takes a value, so that one request can draw them all."""
+        if (ordered := self._ordered) is not None:
+            ordered.expect(rows)
+
+    def for_each(self, rows: list[Any]) -> list[Any]:
+        """Call `expect` for the rows, and return them."""
+        self.expect(len(rows))
+        return rows
+
+    @property
+    def _ordered(self) -> OrderedSource | None:
+        locker = self._transaction.given_values.locker
+        return None if locker is None else locker.ordered
 
     def current(self, name: str) -> int:
         """currval; OperationalError 55000 if nextval was not called in the session."""
@@ -218,6 +266,8 @@ class Sequences:
         upcoming = after_value(sequence, value, is_called=is_called)
         own = self._own(sequence)
         if own is None:
+            if (ordered := self._ordered) is not None:
+                ordered.discard(sequence.id)
             self._database.set_sequence(sequence.id, upcoming, upcoming - value)
         else:
             own.set(sequence.id, upcoming, upcoming - value)
@@ -227,10 +277,10 @@ class Sequences:
 
     def position(self, sequence: Sequence) -> tuple[int, bool]:
         """The arguments of a setval that continues the sequence."""
-        upcoming = (self._own(sequence) or self._database.sequences).first_unused(sequence)
-        last = upcoming - sequence.increment
-        is_called = upcoming != sequence.start and sequence.minimum <= last <= sequence.maximum
-        return last if is_called else upcoming, is_called
+        own, ordered = self._own(sequence), self._ordered
+        if own is not None:
+            return own.last_value(sequence)
+        return self._database.sequences.last_value(sequence, None if ordered is None else ordered.position(sequence))
 
     def _require(self, sequence: Sequence, *privileges: str) -> None:
         if sequence.id > 0:

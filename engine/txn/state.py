@@ -309,7 +309,7 @@ class EngineState:
                     self.redo.sequence(sequence_id, upcoming)
                 self.sequences.set(sequence_id, upcoming, increment)
         else:
-            log.set(sequence_id, upcoming)
+            log.set(sequence_id, upcoming, increment)
 
     @property
     def sequences_through(self) -> SequenceLog | None:

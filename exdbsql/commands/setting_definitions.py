@@ -110,6 +110,7 @@ _HONOURED: Final = {
     "read_consistency": enum("local", "local", "linearizable"),
     "row_locks": enum("optimistic", "optimistic", "wait"),
     "search_path": text('"$user", public', _search_path),
+    "sequence_allocation": enum("blocks", "blocks", "ordered"),
     "statement_timeout": _DURATION,
     "synchronous_commit": enum("quorum", "off", "quorum", "all", synonyms=_COMMIT_SYNONYMS),
     "timezone": text("UTC", _time_zone),

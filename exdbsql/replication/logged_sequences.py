@@ -1,21 +1,36 @@
-"""Cluster-wide sequences. Each allocation is a log entry, which advances the sequence on every node.
+"""The log entries of sequences. Each moves a sequence on every node.
 
-Implements :class:`~exdbsql.engine.txn.sequences.SequenceLog`.
+- ``["take", id, number]`` takes a node's block or the leader's reservation.
+- ``["set", id, next value]`` is ``setval``. From feature level 2 on, the distance from the last value follows.
+- ``["return", id, version, next value, distance]`` takes back the rest of a reservation. It needs feature level 2.
 """
 
 from collections.abc import Callable
-from typing import Any
+from functools import partial
+from typing import Any, Final
 
-from exdbsql.replication.state_machine import SET, TAKE
-from exdbsql.schema.errors import Error
+from exdbsql.cluster.locks.sequences import Reservation
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.txn.sequences import UNUSED, Position, SequenceValues
+from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
+from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 from exdbsql.schema.types import codec
+
+TAKE: Final = "take"
+SET: Final = "set"
+RETURN: Final = "return"
+KINDS: Final = (TAKE, SET, RETURN)
+
+VERSIONS_LEVEL: Final = 2
+"""The feature level from which sequences have versions."""
 
 
 class LoggedSequences:
-    """Allocates values with `ask`, which returns errors as values and raises only if nothing was proposed."""
+    """A :class:`~exdbsql.engine.txn.sequences.SequenceLog`. `ask` returns errors, and raises if nothing was proposed."""
 
-    def __init__(self, ask: Callable[[bytes], object]) -> None:
-        self._ask = ask
+    def __init__(self, values: SequenceValues, ask: Callable[[bytes], object]) -> None:
+        self._values, self._ask = values, ask
 
     def take(self, sequence_id: int, number: int) -> range:
         """Take values of a sequence for this node, at most `number`.
@@ -24,15 +39,90 @@ class LoggedSequences:
             DataError: the sequence is at its end.
             Error: the cluster's, as for a commit.
         """
-        taken: range = self._propose([TAKE, sequence_id, number])
-        return taken
+        while not isinstance(taken := self._propose([TAKE, sequence_id, number]), Reservation):
+            pass  # a snapshot has covered the entry, so its outcome is unknown
+        return taken.values
 
-    def set(self, sequence_id: int, upcoming: int) -> None:
+    def set(self, sequence_id: int, upcoming: int, increment: int | None) -> None:
         """Have a sequence go on from `upcoming` on every node; raises the cluster's errors."""
-        self._propose([SET, sequence_id, upcoming])
+        self._propose([SET, sequence_id, upcoming, *[increment] * self._values.has_versions])
 
-    def _propose(self, command: list[Any]) -> Any:
+    def _propose(self, command: list[Any]) -> object:
         outcome = self._ask(codec.pack(command))
         if isinstance(outcome, Error):
             raise outcome
         return outcome
+
+
+class ReplicatedSequences:
+    """The :class:`~exdbsql.cluster.locks.sequences.SequenceStore` of a node."""
+
+    def __init__(self, values: SequenceValues) -> None:
+        self._values = values
+
+    def reserving(self, sequence_id: int, number: int) -> bytes:
+        """The command that takes at most `number` values."""
+        return codec.pack([TAKE, sequence_id, number])
+
+    def returning(self, reservation: Reservation, used: int) -> bytes | None:
+        """The command that returns all but the first `used` values, or None if it would have no effect."""
+        sequence_id, version = reservation.sequence_id, reservation.version
+        if not version or version != self._values.version(sequence_id) or used == len(reservation.values):
+            return None
+        return codec.pack([RETURN, sequence_id, version, *_after(reservation, used)])
+
+    def is_current(self, reservation: Reservation) -> bool:
+        """Whether the sequence has been neither set nor altered since the reservation."""
+        return self._values.generation(reservation.sequence_id) is reservation.generation
+
+    def position(self, sequence_id: int, reservation: Reservation | None, used: int) -> Position | None:
+        """The position within the reservation, unless a node has taken a block since."""
+        position = self._values.position(sequence_id)
+        if reservation is not None and position is not None and position[0] == reservation.values.stop:
+            return _after(reservation, used)
+        return position
+
+    def may_change(self, command: bytes) -> bool:
+        """Whether a command is anything but a plain transaction."""
+        return not command.startswith(b"T")
+
+
+def _after(reservation: Reservation, used: int) -> Position:
+    values = reservation.values
+    return values.start + used * values.step, values.step if used else reservation.distance
+
+
+def apply(engine: Engine, index: int, kind: str, arguments: list[Any]) -> object:
+    """Apply an entry. Return its result or a deterministic error. Raises ProtocolError if it is malformed."""
+    change: Callable[[], object]
+    match arguments:
+        case [int(sequence_id), int(number)] if kind == TAKE:
+            change = partial(_take, engine, sequence_id, number)
+        case [int(), int()] | [int(), int(), int() | None] if kind == SET:
+            change = partial(engine.sequences.set, *arguments)
+        case [int(sequence_id), int(), int(), int() | None] if kind == RETURN:
+            change = partial(_return, engine, sequence_id, arguments[1:])
+        case _:
+            raise ProtocolError(f"malformed log entry {kind!r} of a sequence")
+    return engine.apply_to_sequences(index, change)
+
+
+def _find(engine: Engine, sequence_id: int) -> Sequence | None:
+    return next((one for one in engine.dictionary.sequences.values() if one.id == sequence_id), None)
+
+
+def _take(engine: Engine, sequence_id: int, number: int) -> Reservation | Error:
+    sequence, values = _find(engine, sequence_id), engine.sequences
+    if sequence is None:
+        return ProgrammingError(f"sequence number {sequence_id} does not exist", sqlstate=UNDEFINED_TABLE)
+    _, distance = values.position(sequence_id) or (sequence.start, UNUSED)
+    try:
+        taken = values.take(sequence, number)
+    except Error as error:
+        return error
+    return Reservation(sequence_id, taken, distance, values.version(sequence_id), values.generation(sequence_id))
+
+
+def _return(engine: Engine, sequence_id: int, arguments: list[Any]) -> None:
+    if (sequence := _find(engine, sequence_id)) is not None:
+        engine.sequences.give_back(sequence, *arguments)

@@ -107,7 +107,7 @@ class Replication:
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
         self.sql_addresses = SqlAddresses(self.log.backup_marks)
-        engine.sequence_log = LoggedSequences(self._ask)
+        engine.sequence_log = LoggedSequences(engine.sequences, self._ask)
         engine.enter_cluster(node_id, secrets.randbits(32))
         if storage is not None:
             storage.bind(self._recovery)

@@ -9,7 +9,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 - ``["resolved", token, resolved DDL, write set]``: a transaction with DDL (:mod:`exdbsql.engine.ddl.ddl_commits`). Below
   feature level 2, DDL is logged as text instead (:mod:`exdbsql.engine.compat.text_ddl`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
-- ``["take", id, number]``, ``["set", id, value]``: sequence operations (:mod:`exdbsql.engine.txn.sequences`).
+- ``["take" | "set" | "return", id, ...]``: sequence operations (:mod:`exdbsql.replication.logged_sequences`).
 - ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.backup_marks`).
 - ``["close", name, node, incarnation, ended incarnations]``: closes a commit ID
   (:mod:`exdbsql.replication.commit_ids`).
@@ -34,7 +34,7 @@ from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.old_index_rules import drop_old_values
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.replication import commit_ids, early_data
+from exdbsql.replication import commit_ids, early_data, logged_sequences
 from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
@@ -46,8 +46,6 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.difference import Sides
 from exdbsql.schema.types import codec
 
-TAKE: Final = "take"
-SET: Final = "set"
 CLOSE: Final = "close"
 _TRANSACTION: Final = b"T"
 _HEAD_BYTES: Final = 1 + commit_ids.NAME_BYTES
@@ -103,6 +101,7 @@ class ReplicatedStateMachine:
             self._engine.certification.rules = (
                 LEVEL_0_RULES if level < LOWEST_LEVEL else LEVEL_1_RULES if level < LEVEL_2_DDL else LEVEL_2_RULES
             )
+            self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
             for store in self._engine.tables.values():
                 drop_old_values(store)
 
@@ -177,11 +176,8 @@ class ReplicatedStateMachine:
                 if not self._kept:  # otherwise the tables lack rows, and the backup fails
                     self.backup_marks.reached(token)
                 return Part()
-            case [str(kind), int(sequence_id), int(number)] if kind == TAKE:
-                return self._engine.apply_sequence_take(index, sequence_id, number)
-            case [str(kind), int(sequence_id), int(upcoming)] if kind == SET:
-                self._engine.apply_sequence_set(index, sequence_id, upcoming)
-                return None
+            case [str(kind), *arguments] if kind in logged_sequences.KINDS:
+                return logged_sequences.apply(self._engine, index, kind, arguments)
             case [str(kind), str(text)] if kind in (text_ddl.STATEMENT, text_ddl.EXTENDED_STATEMENT):
                 return with_room(partial(text_ddl.apply_statement, self._engine, index, kind, text))
             case [str(kind), bytes(token), *texts] if kind == text_ddl.TRANSACTION:

@@ -33,6 +33,7 @@ from exdbsql.session.lock_owner import POLL_S, Wanted
 from exdbsql.session.lock_status import lock_status
 from exdbsql.session.locks import SessionLocks
 from exdbsql.session.notifications import SessionNotifications
+from exdbsql.session.ordered_sequences import OrderedSequences
 from exdbsql.session.owner import SessionOwner
 
 log = logging.getLogger("exdbsql.service")
@@ -72,6 +73,14 @@ class SessionCoordination(SessionLocks):
         self._notice = notice
         self.conflicts = database.statistics.conflicts
         self.use_database("")
+
+    def refresh(self, settings: Settings) -> None:
+        """Apply changed settings."""
+        super().refresh(settings)
+        if settings.get("sequence_allocation") != "ordered" or self.database.replication is None:
+            self.ordered = None
+        elif self.ordered is None:
+            self.ordered = OrderedSequences(self, self.database)
 
     def use_database(self, name: str) -> None:
         """Choose the scope of advisory keys, channels and counters."""

@@ -54,6 +54,8 @@ class Forecast:
         """Whether a write waits for early data or sequence values, or flushes the disk in this thread."""
         if self._database.replication is not None:
             demand = planned.statement.sequence_demand.get()
+            if demand and self._block.locks.ordered is not None:  # a wait for the leader yields
+                demand = self._block.locks.ordered.from_blocks(planned, demand)
             if self._block.early is not None or (demand and not self._database.engine.sequences.has_values(demand)):
                 return True
         if self._database.storage is None:

@@ -11,8 +11,10 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from contextlib import suppress
 from math import inf
 from time import monotonic, time
-from typing import Final
+from typing import Any, Final
 
+from exdbsql.cluster.host.lock_calls import LockCalls
+from exdbsql.cluster.locks.client import SequenceCall
 from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.locks.weak import WeakHolder
 from exdbsql.cluster.threads.request_queue import Call
@@ -30,6 +32,9 @@ POLL_S: Final = 0.05
 
 MIXED_WAIT_S: Final = 10.0
 """The longest wait for a node-local lock while holding a cluster-wide one. Neither lock table sees such a deadlock."""
+
+_NO_LOCK: Final = ("none",)
+"""The space of a request that stands for another wait for the leader."""
 
 Wanted = tuple[Space, Collection[Hashable], int, bool]
 """A space, keys and a mode, and whether the lock is cluster-wide."""
@@ -172,11 +177,40 @@ class LockOwner:
         self._used.add(locks)
         if not self._request(locks, *requests):
             return False
+        self._record(locks, requests)
+        return True
+
+    def _record(self, locks: Locks, requests: Iterable[LockRequest]) -> None:
         for request in requests:
             if request.mode != PROBE:
                 self._journal.append((locks, request))
-                self._held[request.space, request.mode] |= request.keys
-        return True
+                self._held.setdefault((request.space, request.mode), set()).update(request.keys)
+
+    def call_sequence_server(self, cluster: LockCalls, wanted: SequenceCall) -> Any:
+        """Return the leader's answer, and keep the locks that come with it. Errors are those of `acquire`."""
+        running, thread = self._running, self._running.thread
+        awaited = LockRequest(self.owner, _NO_LOCK, (), PROBE, False)
+        if wanted.locks or wanted.spaces:
+            self.active = True
+            self._used.add(cluster)
+        try:
+            if thread > 0:
+                running.shield()  # the call may use the node's replica and connections
+            call = cluster.call(wanted)
+            result: Any = call.result if isinstance(call.result, tuple) else self._wait(cluster, awaited, call)
+        except BaseException:
+            for part in (awaited, *wanted.locks):
+                cluster.unlock(part)
+            raise
+        finally:
+            self.awaited = None
+        answer, requests, outcome = result
+        self._record(cluster, requests if outcome == GRANTED else ())
+        for part in requests if outcome != GRANTED else ():  # a new leader has refused them
+            cluster.unlock(part)
+        if thread > 0:
+            running.thread = thread
+        return answer
 
     def acquire_for_session(self, space: Space, key: Hashable, mode: int, *, waits: bool = True) -> bool:
         """Take a cluster-wide lock that outlasts transactions. The session must not hold it already."""
@@ -215,7 +249,7 @@ class LockOwner:
 
     def _wait(self, locks: Locks, request: LockRequest, call: Call) -> object:
         running, began = self._running, monotonic()
-        self.awaited = request, time()
+        self.awaited = None if request.space == _NO_LOCK else (request, time())
         self.on_wait()
         ends = began + self.lock_timeout_s if request.waits and request.mode & EXPLICIT else inf
         is_mixed = locks is self.manager.local and len(self._used) > 1

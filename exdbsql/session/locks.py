@@ -33,7 +33,7 @@ from exdbsql.engine.txn.lock_needs import LockNeeds, Need, Needs, changed_row, r
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.row_locker import is_written_by_others
 from exdbsql.engine.txn.serializable import SERIALIZABLE
-from exdbsql.engine.txn.transaction import READ_COMMITTED, Transaction
+from exdbsql.engine.txn.transaction import READ_COMMITTED, Savepoint, Transaction
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY, RELATIONS, SHARED
 from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError
@@ -42,6 +42,7 @@ from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
 from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.lock_owner import LockOwner, Wanted
 from exdbsql.session.notifications import SessionNotifications
+from exdbsql.session.ordered_sequences import OrderedSequences, placeholders
 from exdbsql.session.priority import LONGEST_LEASE_S, TABLE_LOSSES, Losses
 
 ATTEMPTS: Final = 100
@@ -71,6 +72,7 @@ class SessionLocks(LockOwner):
         guarded: false if `before_commit` may be skipped.
         losses: the recent conflicts, or None.
         selected: the rows that the running statement has selected for locking.
+        ordered: the source of sequence values if `sequence_allocation` is ``ordered`` in a cluster, else None.
     """
 
     __slots__ = (
@@ -81,6 +83,7 @@ class SessionLocks(LockOwner):
         "guarded",
         "losses",
         "notifications",
+        "ordered",
         "waits",
     )
 
@@ -93,6 +96,7 @@ class SessionLocks(LockOwner):
         self._counted: weakref.ref[ConflictError] | None = None
         self.verifies = self.checks_commit = False
         self.waits = False
+        self.ordered: OrderedSequences | None = None
         self.guarded = manager.may_guard
         self.selected: list[tuple[TableStore, Sequence[Key], int]] = []
         self._engine = engine
@@ -112,8 +116,8 @@ class SessionLocks(LockOwner):
 
     @property
     def may_wait(self) -> bool:
-        """Whether the next statement of a transaction block may wait for a lock. Any commit may wait."""
-        return self.waits or self.losses is not None
+        """Whether the next statement of a transaction block may wait for the leader or a lock. Any commit may wait."""
+        return self.waits or self.losses is not None or self.ordered is not None
 
     # Statements
 
@@ -143,6 +147,8 @@ class SessionLocks(LockOwner):
         has_savepoints, mark = transaction.has_savepoints, transaction.savepoint()
         dictionary, may_refresh = self._engine.dictionary, alone or transaction.isolation == READ_COMMITTED
         notified, session = len(self.notifications.pending), transaction.given_values
+        if self.ordered is not None and self.ordered.rehearsed is not None and self.position == start:
+            self._rehearse(self.ordered, transaction, call, values, mark)
         for attempt in itertools.count(1):
             is_rerun = self.position > start
             needs, outcome = self._attempt(transaction, call, values, mark.length)
@@ -169,6 +175,28 @@ class SessionLocks(LockOwner):
             self.share(transaction, store, () if mode == KEY_SHARE else keys)
         transaction.has_savepoints = has_savepoints
         return outcome
+
+    def _rehearse(
+        self,
+        ordered: OrderedSequences,
+        transaction: Transaction,
+        call: Callable[..., Any],
+        values: Any,
+        mark: Savepoint,
+    ) -> None:
+        """Find the locks of a short change by a trial run, and request them together with its sequence values."""
+        sequence, session, ordered.rehearsed = ordered.rehearsed, transaction.given_values, None
+        if sequence is None or (transaction.catalog is not None and sequence.id in transaction.catalog.own_sequences):
+            return
+        rehearsal = transaction.given_values = session.for_rehearsal(sequence.id, placeholders(sequence))
+        try:
+            needs, outcome = self._attempt(transaction, call, values, mark.length)
+        finally:
+            transaction.given_values = session
+        transaction.rollback_to(mark)
+        taken = session.after_rehearsal(rehearsal, sequence.id)
+        if taken and not isinstance(outcome, Error):
+            ordered.draw_with_locks(sequence, taken, self._wanted(needs.keys))
 
     def _attempt(
         self, transaction: Transaction, call: Callable[[Transaction, Any], Any], values: Any, length: int

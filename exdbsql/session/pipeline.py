@@ -280,6 +280,9 @@ class Pipeline:
         Only the run step is called through `in_context`, because a commit reads the caller's context variables.
         """
         block, locks = self._block, self._locks
+        if locks.ordered is not None:
+            rows = None if call is planned.run else len(values)
+            in_context = partial(locks.ordered.run, block.given_values, planned, rows, in_context)
         for attempt in itertools.count(1):
             if block.modes.checks_statements and (attempt > 1 or not has_begun):
                 self._before_snapshot(planned)
@@ -421,7 +424,10 @@ class Pipeline:
         block, autocommitting, is_first = self._block, self._block.autocommitting, self._block.transaction is None
         try:
             transaction = self.enter_statement(replicated=replicated)
-            change(transaction)
+            if self._locks.ordered is None:
+                change(transaction)
+            else:
+                self._locks.ordered.run(block.given_values, None, None, change, transaction)
             if is_first and transaction.catalog is not None:
                 transaction.has_unlisted_reads = False
             if autocommitting:

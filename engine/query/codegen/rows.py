@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import count
 
 from exdbsql.engine.query.codegen.aggregates import AggregateCompiler
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, bare_columns, column_lists, column_scan
 from exdbsql.engine.query.codegen.iterators import IteratorCompiler, united
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.sequence_calls import draws, late_draws
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
 from exdbsql.engine.query.codegen.top_rows import top_rows
@@ -88,6 +90,8 @@ class RowsCompiler:
             if columns is not None:
                 return self._over_window(plan, columns, frame)
         clauses = self.streams.stream(plan.child, frame)
+        if clauses and (late := late_draws(plan.exprs)):
+            return self._drawing_last(plan, late, clauses, frame)
         element = self._element(plan, frame)
         if len(clauses) == 1 and clauses[0].startswith(f"for {element} in "):
             source = clauses[0].removeprefix(f"for {element} in ")
@@ -96,6 +100,14 @@ class RowsCompiler:
         if not clauses:
             return f"[{element}]"
         return f"[{element} {self.streams.joined(clauses)}]"
+
+    def _drawing_last(self, plan: Project, late: set[int], clauses: list[str], frame: Frame) -> str:
+        """Compute the other columns first, so that the number of sequence values is known before one is taken."""
+        early = [expr for at, expr in enumerate(plan.exprs) if at not in late]
+        rows = frame.assign("unnumbered", f"[{self.tuple_of(early, frame)} {self.streams.joined(clauses)}]")
+        row, compiler, positions = self.module.name("unnumbered_row"), self.streams.expressions(frame), count()
+        codes = [compiler.value(e) if at in late else f"{row}[{next(positions)}]" for at, e in enumerate(plan.exprs)]
+        return f"[({', '.join(codes)},) for {row} in txn.sequences.for_each({rows})]"
 
     def _over_window(self, plan: Project, columns: WindowColumns, frame: Frame) -> str:
         lists = columns.bare(plan.exprs)
@@ -143,7 +155,9 @@ class RowsCompiler:
         return rel if same and self.streams.widths(plan.child) == [len(plan.exprs)] else None
 
     def _values(self, plan: Values, frame: Frame) -> str:
-        return "[" + ", ".join(self.tuple_of(row, frame) for row in plan.rows) + "]"
+        rows = "[" + ", ".join(self.tuple_of(row, frame) for row in plan.rows) + "]"
+        drawing = sum(map(draws, plan.rows))
+        return f"(txn.sequences.expect({drawing}) or {rows})" if drawing > 1 else rows
 
     # order
 

@@ -131,6 +131,6 @@ def test_the_last_value_is_exact_on_the_node_with_the_latest_block():
     sequence = exdbsql.load_dictionary("CREATE SEQUENCE s INCREMENT 2").sequences["s"]
     values = SequenceValues()
     assert [values.next(sequence, Blocks(values, sequence)) for _ in range(2)] == [1, 3]
-    assert values.first_unused(sequence) == 5
+    assert values.last_value(sequence) == (3, True)
     elsewhere = values.take(sequence, 10)
-    assert values.first_unused(sequence) == elsewhere.stop
+    assert values.last_value(sequence) == (elsewhere[-1], True)

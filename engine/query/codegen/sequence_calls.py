@@ -1,0 +1,29 @@
+"""Finds the calls of nextval whose number a statement can announce before it takes the first value."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.plan import Plan, used_rels, walk
+
+_FUNCTIONS: Final = ("nextval", "currval", "lastval", "setval")
+
+
+def draws(exprs: Sequence[Expr]) -> bool:
+    """Whether a row has a column that takes a value whatever the row is."""
+    return any(map(_always_draws, exprs))
+
+
+def late_draws(exprs: Sequence[Expr]) -> set[int]:
+    """The positions of such columns. It is empty if another column could notice that they are computed last."""
+    late = {at for at, expr in enumerate(exprs) if _always_draws(expr)}
+    others = tuple(expr for at, expr in enumerate(exprs) if at not in late) if late else ()
+    return set() if any(isinstance(part, Call) and part.name in _FUNCTIONS for part in walk(others)) else late
+
+
+def _always_draws(expr: Expr) -> bool:
+    while isinstance(expr, Call) and expr.name == "cast" and len(expr.args) == 1:
+        expr = expr.args[0]
+    if not (isinstance(expr, Call) and expr.name == "nextval") or used_rels(expr.args):
+        return False
+    return not any(isinstance(part, Plan) for part in walk(expr.args))

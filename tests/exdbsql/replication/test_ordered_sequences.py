@@ -1,0 +1,303 @@
+"""With ``sequence_allocation = ordered``, three nodes count like one database (R13)."""
+
+import itertools
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+
+import exdbsql
+from exdbsql.cluster.features import SUPPORTED_LEVEL
+from exdbsql.cluster.locks import messages
+from exdbsql.cluster.locks.server import LockServer
+from waiting import eventually
+
+from ..real_nodes import nodes
+
+SETTINGS = ("sequence_allocation = ordered", "row_locks = wait", "read_consistency = linearizable")
+REQUESTS = (messages.ACQUIRE, messages.ACQUIRE_ALL, messages.DRAW, messages.GIVE_BACK)
+NAMES = (f"ordered_{number}" for number in itertools.count())
+
+
+def connect(made, node):
+    con = made.connect(node)
+    for setting in SETTINGS:
+        con.execute(f"SET {setting}")
+    return con
+
+
+def run(con, sql, *parameters):
+    """The first column of the result."""
+    cursor = con.execute(sql, parameters)
+    return [row[0] for row in cursor.fetchall()] if cursor.description else None
+
+
+def everywhere(cons, sql):
+    """Run DDL, and wait until all nodes have it."""
+    cons[0].execute("SET synchronous_commit = 'all'")
+    run(cons[0], sql)
+    cons[0].execute("RESET synchronous_commit")
+
+
+def in_turn(cons, sql="SELECT nextval('s')"):
+    return [value for con in cons for value in run(con, sql)]
+
+
+def leader_of(made):
+    eventually(lambda: any(made.node(one).status().role == "leader" for one in made.databases), "a node leads")
+    return next(one for one in made.databases if made.node(one).status().role == "leader")
+
+
+@contextmanager
+def cluster(folder, count=3, **options):
+    with nodes(folder, (1,) * count, **options) as made:
+        made.node(0).require_level(SUPPORTED_LEVEL, "the test")
+        yield made
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    with cluster(tmp_path_factory.mktemp("nodes")) as made:
+        yield made
+
+
+@pytest.fixture
+def cons(shared):
+    """A connection to each node, in a new schema with a sequence s and a table item. The leader's is the last."""
+    leader, schema = leader_of(shared), next(NAMES)
+    made = [connect(shared, (leader + step) % 3) for step in (1, 2, 3)]
+    everywhere(made, f"CREATE SCHEMA {schema}")
+    for con in made:
+        run(con, f"SET search_path = {schema}")
+    everywhere(made, "CREATE SEQUENCE s")
+    everywhere(made, "CREATE TABLE item (id serial PRIMARY KEY, name text)")
+    yield made
+    for con in made:
+        con.close()
+
+
+@pytest.fixture
+def requests(monkeypatch):
+    """The kinds of the requests that the leader has answered."""
+    kinds, receive = [], LockServer.receive
+
+    def counting(server, node_id, message):
+        kinds.extend([message[0]] * (message[0] in REQUESTS))
+        receive(server, node_id, message)
+
+    monkeypatch.setattr(LockServer, "receive", counting)
+    return kinds
+
+
+def test_nodes_count_in_turn_and_agree_on_the_last_value(cons):
+    assert in_turn(cons, "SELECT last_value || ' ' || is_called FROM s") == ["1 false"] * 3
+    assert in_turn(cons * 15) == list(range(1, 46))
+    assert in_turn(cons * 2, "INSERT INTO item (name) VALUES ('a') RETURNING id") == [1, 2, 3, 4, 5, 6]
+    assert in_turn(cons, "SELECT last_value FROM s") == [45] * 3
+    listed = "SELECT last_value FROM pg_sequences WHERE schemaname = current_schema AND sequencename = 'item_id_seq'"
+    assert in_turn(cons, listed) == [6] * 3
+
+
+@pytest.mark.parametrize("isolation", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+@pytest.mark.parametrize("row_locks", ["wait", "optimistic"])
+def test_open_transactions_count_in_turn(cons, isolation, row_locks):
+    for con in cons:
+        run(con, f"SET row_locks = {row_locks}")
+        run(con, f"BEGIN ISOLATION LEVEL {isolation}")
+    assert in_turn(cons * 2, "INSERT INTO item (name) VALUES ('a') RETURNING id") == [1, 2, 3, 4, 5, 6]
+    assert in_turn(cons, "SELECT currval('item_id_seq')") == [4, 5, 6]
+    cons[0].rollback()
+    cons[1].commit()
+    assert run(cons[1], "INSERT INTO item (name) VALUES ('a') RETURNING id") == [7]
+    assert run(cons[1], "SELECT id FROM item ORDER BY id") == [2, 5, 7]
+
+
+@pytest.mark.patches
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "INSERT INTO child (item, code) VALUES (1, ?)",
+        "INSERT INTO child (item, code) VALUES (1, ?), (1, NULL), (NULL, NULL) RETURNING id",
+        "INSERT INTO child (item, code) VALUES (1, ?) ON CONFLICT (code) DO NOTHING",
+    ],
+)
+def test_values_travel_with_the_locks(cons, requests, sql):
+    run(cons[0], "INSERT INTO item DEFAULT VALUES")
+    columns = "item int REFERENCES item, code int UNIQUE, token uuid UNIQUE DEFAULT gen_random_uuid()"
+    everywhere(cons, f"CREATE TABLE child (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, {columns})")
+    for code, con in enumerate(cons):
+        run(con, "BEGIN")
+        run(con, "SELECT 1 FROM child, item")
+        requests.clear()
+        run(con, sql, code)
+        assert requests.count(messages.DRAW) == 1 and messages.GIVE_BACK not in requests
+        con.commit()
+    eventually(lambda: not cons[0].session.coordination.contested, "the DDL's table locks have ended")
+    requests.clear()
+    run(cons[0], sql, 10)
+    assert requests == [messages.DRAW]
+    assert run(cons[1], "SELECT max(id) = count(*) FROM child") == [True]
+
+
+def test_the_locks_that_came_with_a_value_are_held(cons):
+    one, two, _ = cons
+    everywhere(cons, "ALTER TABLE item ADD UNIQUE (name)")
+    run(one, "BEGIN")
+    assert run(one, "INSERT INTO item (name) VALUES ('a') RETURNING id") == [1]
+    run(two, "SET lock_timeout = 30")
+    for sql in ("INSERT INTO item VALUES (1, 'b')", "INSERT INTO item (name) VALUES ('a')"):
+        with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+            run(two, sql)
+    run(two, "RESET lock_timeout")
+    with ThreadPoolExecutor(1) as pool:
+        waiter = pool.submit(run, two, "INSERT INTO item (name) VALUES ('a') ON CONFLICT DO NOTHING")
+        eventually(lambda: two.session.coordination.awaited, "the second insert waits")
+        one.commit()
+        waiter.result()
+    assert run(one, "SELECT nextval('item_id_seq')") == [4]  # running again took no further value
+
+
+BULK = {
+    "values": lambda con: run(con, "INSERT INTO item (name) VALUES " + ", ".join(["(lower('A'))"] * 300)),
+    "literals": lambda con: run(con, "INSERT INTO item (name) VALUES " + ", ".join(f"('{n}')" for n in range(300))),
+    "select": lambda con: run(con, "INSERT INTO item (name) SELECT n FROM generate_series(1, 600) n WHERE n % 2 = 0"),
+    "query": lambda con: run(con, "SELECT nextval('item_id_seq') FROM generate_series(1, 300)"),
+    "executemany": lambda con: con.executemany("INSERT INTO item (name) VALUES (?)", [("a",)] * 300),
+    "create": lambda con: run(con, "CREATE TABLE made AS SELECT nextval('item_id_seq') FROM generate_series(1, 300)"),
+}
+
+
+@pytest.mark.patches
+@pytest.mark.parametrize("kind", BULK)
+def test_a_bulk_statement_draws_exactly_its_values_at_once(cons, requests, kind):
+    BULK[kind](cons[0])
+    assert (requests.count(messages.DRAW), requests.count(messages.GIVE_BACK)) == (1, 0)
+    assert run(cons[1], "SELECT nextval('item_id_seq')") == [301]
+
+
+@pytest.mark.patches
+def test_a_statement_gives_back_what_it_guessed_too_many(cons, requests):
+    sql = "SELECT max(CASE WHEN n % 2 = 0 THEN nextval('s') END) FROM generate_series(1, 600) n"
+    assert run(cons[0], sql) == [300]
+    assert len(requests) < 20
+    with pytest.raises(exdbsql.DataError):
+        run(cons[1], "SELECT sum(nextval('s') / (5 - n)) FROM generate_series(1, 9) n")
+    assert run(cons[2], "SELECT nextval('s')") == [306]
+
+
+def test_concurrent_statements_leave_no_gap(cons):
+    def insert(con):
+        for size in range(1, 25):
+            run(con, "INSERT INTO item (name) SELECT 'a' FROM generate_series(1, ?)", size)
+            run(con, "INSERT INTO item (name) VALUES ('b'), ('c')")
+
+    with ThreadPoolExecutor(3) as pool:
+        list(pool.map(insert, cons))
+    assert run(cons[0], "SELECT id FROM item ORDER BY id") == list(range(1, 3 * (300 + 48) + 1))
+
+
+@pytest.mark.parametrize(
+    ("statements", "expected"),
+    [
+        (["SELECT setval('s', 10)"], [11, 12, 13]),
+        (["SELECT setval('s', 2, false)"], [2, 3, 4]),
+        (["SELECT setval('s', 10)", "ALTER SEQUENCE s INCREMENT 5"], [15, 20, 25]),
+        (["SELECT setval('s', 10, false)", "ALTER SEQUENCE s INCREMENT 5"], [10, 15, 20]),
+        (["ALTER SEQUENCE s INCREMENT 5"], [8, 13, 18]),
+        (["ALTER SEQUENCE s INCREMENT 5", "ALTER SEQUENCE s INCREMENT 2"], [5, 7, 9]),
+        (["ALTER SEQUENCE s INCREMENT -1 MINVALUE -5"], [2, 1, 0]),
+        (["ALTER SEQUENCE s MAXVALUE 4 CYCLE"], [4, 1, 2]),
+        (["ALTER SEQUENCE s RESTART"], [1, 2, 3]),
+        (["ALTER SEQUENCE s START 50", "ALTER SEQUENCE s OWNED BY item.id"], [4, 5, 6]),
+        (["ALTER SEQUENCE s OWNED BY item.id", "TRUNCATE item RESTART IDENTITY"], [1, 2, 3]),
+        (["ALTER SEQUENCE s OWNED BY item.id", "ALTER TABLE item RENAME TO thing"], [4, 5, 6]),
+        (["BEGIN", "ALTER SEQUENCE s RESTART 70", "ROLLBACK"], [4, 5, 6]),
+        (["BEGIN", "ALTER SEQUENCE s RESTART 70", "SELECT nextval('s')", "COMMIT"], [71, 72, 73]),
+    ],
+)
+def test_changes_apply_on_all_nodes_at_once(cons, statements, expected):
+    assert in_turn(cons) == [1, 2, 3]
+    for sql in statements:
+        run(cons[0], sql)
+    assert in_turn(cons[::-1]) == expected
+    assert in_turn(cons, "SELECT last_value FROM s") == expected[-1:] * 3
+
+
+def test_the_end_of_a_sequence(cons):
+    everywhere(cons, "CREATE SEQUENCE top START 9223372036854775806")
+    everywhere(cons, "CREATE SEQUENCE bottom INCREMENT -1 START -9223372036854775807")
+    for name, values in (("top", [2**63 - 2, 2**63 - 1]), ("bottom", [1 - 2**63, -(2**63)])):
+        assert in_turn(cons[:2], f"SELECT nextval('{name}')") == values
+        with pytest.raises(exdbsql.DataError, match=f'reached m..imum value of sequence "{name}"'):
+            run(cons[0], f"SELECT nextval('{name}')")
+        assert run(cons[1], f"SELECT last_value FROM {name}") == values[1:]
+
+
+def test_blocks_beside_ordered_values(cons, shared):
+    assert run(cons[0], "SELECT nextval('s')") == [1]
+    run(cons[1], "RESET sequence_allocation")
+    assert in_turn(cons * 2) == [2, 33, 3, 4, 34, 5]
+    assert run(cons[0], "SELECT last_value FROM s")[0] >= 34
+    everywhere(cons, "ALTER SEQUENCE s INCREMENT 2")
+    later = in_turn(cons * 40)
+    assert len(set(later)) == len(later) and min(later) > 34
+
+
+@pytest.mark.parametrize(
+    "definition",
+    [
+        "TABLE kept (id int GENERATED BY DEFAULT AS IDENTITY (CACHE 20))",
+        "LOCAL TABLE kept (id serial)",
+        "DISTRIBUTED TABLE kept (id serial PRIMARY KEY)",
+        "LOCAL TABLE kept (id int DEFAULT nextval('s'))",
+    ],
+)
+def test_blocks_stay(cons, definition):
+    everywhere(cons, f"CREATE {definition}")
+    assert in_turn(cons[:2] * 2, "INSERT INTO kept DEFAULT VALUES RETURNING id") == [1, 33, 2, 34]
+
+
+def test_renaming_a_table_keeps_the_blocks(cons):
+    for con in cons:
+        run(con, "RESET sequence_allocation")
+    assert in_turn(cons, "INSERT INTO item DEFAULT VALUES RETURNING id") == [1, 33, 65]
+    everywhere(cons, "ALTER TABLE item RENAME TO thing")
+    assert in_turn(cons, "INSERT INTO thing DEFAULT VALUES RETURNING id") == [2, 34, 66]
+
+
+@pytest.mark.slow
+def test_a_leader_that_stops_skips_nothing_and_a_lone_node_refuses(tmp_path):
+    with cluster(tmp_path) as made:
+        cons = {node: connect(made, node) for node in range(3)}
+        everywhere(cons, "CREATE SEQUENCE s")
+        everywhere(cons, "CREATE LOCAL TABLE kept (id serial)")
+        assert in_turn(cons.values()) == [1, 2, 3]
+        leader = leader_of(made)
+        del cons[leader]
+        made.crash(leader)
+        assert in_turn(cons.values()) == [4, 5]
+        (other, _), (_, con) = cons.items()
+        run(con, "RESET read_consistency")
+        assert run(con, "INSERT INTO kept DEFAULT VALUES RETURNING id") == [1]
+        made.crash(other)
+        with pytest.raises(exdbsql.NoQuorumError):
+            eventually(lambda: not run(con, "SELECT nextval('s')"), "the node has no quorum")
+        assert run(con, "SELECT last_value FROM s")[0] >= 5
+        assert run(con, "INSERT INTO kept DEFAULT VALUES RETURNING id") == [2]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [1, 3])
+def test_a_stopped_cluster_skips_nothing(tmp_path, count):
+    with cluster(tmp_path, count, is_disk=True) as made:
+        cons = [connect(made, node % count) for node in range(3)]
+        everywhere(cons, "CREATE SEQUENCE s")
+        assert in_turn(cons) == [1, 2, 3]
+        if count > 1:
+            made.on_all(lambda con: con.stop())
+        for node in range(count):
+            made.crash(node)
+        for node in range(count):
+            made.start(node)
+        made.ready()
+        assert in_turn(connect(made, node % count) for node in range(3)) == [4, 5, 6]
