@@ -13,7 +13,7 @@
 
 from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from math import inf
 from typing import Final, NamedTuple, Protocol
@@ -40,14 +40,15 @@ Position = tuple[int, int | None]
 """The next value, and its distance from the last one. The distance is 0 if there is none, and None if it is unknown."""
 
 
-class Reservation(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Reservation:
     """The outcome of a log entry that takes values. Only the store interprets the fields after `values`."""
 
     sequence_id: int
     values: range
-    distance: int | None
     version: int
-    generation: object
+    distance: int | None = field(repr=False)
+    generation: object = field(repr=False)
 
 
 class Drawn(NamedTuple):

@@ -53,8 +53,8 @@ Position = tuple[int, int | None]
 class SequenceLog(Protocol):
     """Replicates sequence changes. Each call is one log entry."""
 
-    def take(self, sequence_id: int, number: int) -> range:
-        """The next values, at most `number`."""
+    def take(self, sequence_id: int, number: int) -> tuple[range, object]:
+        """The next values, at most `number`, and the sequence's generation when the entry was applied."""
         ...
 
     def set(self, sequence_id: int, upcoming: int, increment: int | None) -> None:
@@ -65,7 +65,7 @@ class SequenceLog(Protocol):
 class Detached:
     """The sequence log of a detached node, which can use its remaining blocks but cannot allocate more."""
 
-    def take(self, sequence_id: int, number: int) -> range:
+    def take(self, sequence_id: int, number: int) -> tuple[range, object]:
         """Always refused: other nodes might give the same values."""
         raise _no_values()
 
@@ -216,13 +216,15 @@ class SequenceValues:
             with self._asking:  # one thread fetches a block, the others wait for it
                 with self._lock:
                     value = self._from_block(sequence)
-                    used_up = self._blocks.setdefault(sequence.id, _Block())
+                    used_up = self._blocks.get(sequence.id) or _Block()
                 if value is None:
                     size = max(sequence.cache, used_up.size)
-                    taken = log.take(sequence.id, size)
+                    taken, generation = log.take(sequence.id, size)
                     with self._lock:
                         values = iter(taken[1:] if self._too_close.pop(sequence.id, None) == taken.start else taken)
-                        if self._blocks.get(sequence.id) is used_up:  # else it was set meanwhile: others may get these
+                        if (
+                            self._generations.get(sequence.id) is generation
+                        ):  # else it was set since: others may get these
                             self._blocks[sequence.id] = _Block(values, min(size * 2, LARGEST_BLOCK), taken, taken[-1])
                             value = self._from_block(sequence)
         return value

@@ -13,7 +13,11 @@ from exdbsql.session.session import Session
 SERVER_VERSION: Final = "15.0"
 EXTENSION_PREFIX: Final = "_pq_."
 
-CLIENT_DEFAULTS: Final = {"default_transaction_isolation": READ_COMMITTED, "row_locks": "wait"}
+CLIENT_DEFAULTS: Final = {
+    "default_transaction_isolation": READ_COMMITTED,
+    "row_locks": "wait",
+    "sequence_allocation": "ordered",
+}
 _NOT_SETTINGS: Final = ("user", "database", "options", "replication")
 _PRIVILEGED: Final = tuple(name for name, setting in SETTINGS.items() if setting.is_privileged)
 _REPORTED: Final = (

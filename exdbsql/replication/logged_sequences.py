@@ -32,8 +32,8 @@ class LoggedSequences:
     def __init__(self, values: SequenceValues, ask: Callable[[bytes], object]) -> None:
         self._values, self._ask = values, ask
 
-    def take(self, sequence_id: int, number: int) -> range:
-        """Take values of a sequence for this node, at most `number`.
+    def take(self, sequence_id: int, number: int) -> tuple[range, object]:
+        """Take at most `number` values for this node. Return them and the sequence's generation.
 
         Raises:
             DataError: the sequence is at its end.
@@ -41,7 +41,7 @@ class LoggedSequences:
         """
         while not isinstance(taken := self._propose([TAKE, sequence_id, number]), Reservation):
             pass  # a snapshot has covered the entry, so its outcome is unknown
-        return taken.values
+        return taken.values, taken.generation
 
     def set(self, sequence_id: int, upcoming: int, increment: int | None) -> None:
         """Have a sequence go on from `upcoming` on every node; raises the cluster's errors."""
@@ -120,7 +120,7 @@ def _take(engine: Engine, sequence_id: int, number: int) -> Reservation | Error:
         taken = values.take(sequence, number)
     except Error as error:
         return error
-    return Reservation(sequence_id, taken, distance, values.version(sequence_id), values.generation(sequence_id))
+    return Reservation(sequence_id, taken, values.version(sequence_id), distance, values.generation(sequence_id))
 
 
 def _return(engine: Engine, sequence_id: int, arguments: list[Any]) -> None:

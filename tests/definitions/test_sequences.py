@@ -101,8 +101,8 @@ def test_a_block_that_came_too_late_for_a_setval_is_not_used(log: Any) -> None:
     class Overtaken:
         """The log gives a block, and has gone on to a setval before the thread that asked comes to run."""
 
-        def take(self, sequence_id: int, number: int) -> range:
-            taken: range = through.take(sequence_id, number)
+        def take(self, sequence_id: int, number: int) -> Any:
+            taken = through.take(sequence_id, number)
             if engine.sequence_log is self:
                 engine.sequence_log = through
                 two.execute("SELECT setval('s', 1, false)")

@@ -1,19 +1,32 @@
 """Gives a new session the settings that it would have over PostgreSQL's protocol."""
 
-from exdbsql import Connection, NotSupportedError, ProgrammingError
+from exdbsql import Connection, DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.pgwire.settings import CLIENT_DEFAULTS, parse_options
-from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, UNDEFINED_COLUMN
+from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, INVALID_PARAMETER_VALUE, UNDEFINED_COLUMN, UNDEFINED_OBJECT
 
 
 def apply_settings(connection: Connection, options: str, application_name: str | None) -> None:
     """`options` has libpq's syntax. It overrides the settings of the role, which override the defaults."""
     of_role = _role_settings(connection)
-    settings = {name: value for name, value in CLIENT_DEFAULTS.items() if name not in of_role}
-    settings.update(parse_options(options))
+    for name, value in CLIENT_DEFAULTS.items():
+        if name not in of_role:
+            _set_if_known(connection, name, value)
+    settings = dict(parse_options(options))
     if application_name is not None:
         settings["application_name"] = application_name
     for setting in settings.items():
         connection.execute("SELECT set_config(?, ?, false)", setting)
+    connection.commit()
+
+
+def _set_if_known(connection: Connection, name: str, value: str) -> None:
+    """An older server may lack a setting or one of its values. It then keeps its own default."""
+    try:
+        connection.execute("SELECT set_config(?, ?, false)", (name, value))
+    except DatabaseError as error:
+        if error.sqlstate not in (UNDEFINED_OBJECT, INVALID_PARAMETER_VALUE):
+            raise
+        connection.rollback()
     connection.commit()
 
 

@@ -60,6 +60,6 @@ def test_a_sequence_continues_from_its_last_value(sessions):
     run(one, "CREATE SEQUENCE s; SELECT nextval('s'); ALTER SEQUENCE s INCREMENT 10")
     assert run(one, "SELECT nextval('s'); SELECT last_value FROM s") == [(11,)]
     assert run(one, "SELECT nextval('s') FROM generate_series(1, 2)") == [(21,), (31,)]
-    assert run(other, "SELECT nextval('s')") == [(43,)]  # the first block ended at 32
+    assert run(other, "SELECT nextval('s')") == [(42,)]  # the first block ended at 32
     run(one, "ALTER SEQUENCE s RESTART 1000; ALTER SEQUENCE s INCREMENT 50")
     assert run(other, "SELECT nextval('s'); ALTER SEQUENCE s INCREMENT 2; SELECT nextval('s')") == [(1002,)]

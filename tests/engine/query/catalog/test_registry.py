@@ -124,7 +124,7 @@ def test_a_printed_definition_prints_as_itself(con):
 
 class Blocks:
     def __init__(self, values, sequence):
-        self.take = lambda _, number: values.take(sequence, number)
+        self.take = lambda _, number: (values.take(sequence, number), values.generation(sequence.id))
 
 
 def test_the_last_value_is_exact_on_the_node_with_the_latest_block():
