@@ -1,10 +1,12 @@
-"""The two interfaces through which the cluster uses the database.
+"""The interfaces through which the cluster uses the database.
 
 The cluster treats commands and rows as opaque. :class:`StateMachine` applies the commands of the replicated log.
 :class:`ExchangeStore` holds the rows of DISTRIBUTED tables. Tests implement both with small models.
+:class:`SequenceStore` lets the leader give out the values of sequences.
 """
 
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from exdbsql.schema.base.shipment import Progress, TableShipment
@@ -69,6 +71,40 @@ class StateMachine(Protocol):
         `sides`: where the two are, in words.
         """
         ...
+
+
+Position = tuple[int, int | None]
+"""The next value, and its distance from the last one. The distance is 0 if there is none, and None if it is unknown."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reservation:
+    """The outcome of a log entry that takes values. Only the store interprets the fields after `values`."""
+
+    sequence_id: int
+    values: range
+    version: int
+    distance: int | None = field(repr=False)
+    generation: object = field(repr=False)
+
+
+class SequenceStore(Protocol):
+    """The sequences of the replicated state machine."""
+
+    def reserving(self, sequence_id: int, number: int) -> bytes:
+        """The command that takes at most `number` values. Its outcome is a `Reservation` or an error."""
+
+    def returning(self, reservation: Reservation, used: int) -> bytes | None:
+        """The command that returns all but the first `used` values, or None if the log cannot have it."""
+
+    def is_current(self, reservation: Reservation) -> bool:
+        """Whether the sequence has been neither set nor altered since the reservation."""
+
+    def position(self, sequence_id: int, reservation: Reservation | None, used: int) -> Position | None:
+        """The position after all values that any node can have given, or None at the sequence's start."""
+
+    def may_change(self, command: bytes) -> bool:
+        """Whether a command may affect a sequence."""
 
 
 class ExchangeStore(Protocol):

@@ -8,9 +8,10 @@ from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.host.sequence_host import NodeSequenceHost
 from exdbsql.cluster.locks.messages import LOCK_LEVEL
-from exdbsql.cluster.locks.sequences import SequenceServer, SequenceStore
+from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.weak import WeakLocks
+from exdbsql.cluster.state_machine import SequenceStore
 from exdbsql.cluster.transport.frames import LOCKS
 from exdbsql.schema.errors import ClusterStoppedError
 

@@ -34,14 +34,13 @@ from exdbsql.cluster.host.proposals import TAKEN_OFF, leaving_error
 from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.host.tracing import TRACING
 from exdbsql.cluster.information import ClusterInfo, ClusterState, MemberInfo, NodeInfo, QuorumReport
-from exdbsql.cluster.locks.sequences import SequenceStore
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, ModeMask, wrong
 from exdbsql.cluster.replica.disk import LogDisk
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.reports import members_of, no_quorum_error, read_transaction_id, report_of, state_of
 from exdbsql.cluster.replica.status import ReplicaStatus
-from exdbsql.cluster.state_machine import ExchangeStore, StateMachine
+from exdbsql.cluster.state_machine import ExchangeStore, SequenceStore, StateMachine
 from exdbsql.cluster.threads.request_queue import Request, Submission
 from exdbsql.cluster.threads.waits import Wait, cancelled
 from exdbsql.cluster.transport.wire import FRAME_LIMIT

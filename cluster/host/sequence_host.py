@@ -5,7 +5,7 @@ from functools import partial
 
 from exdbsql.cluster.core.entries import COMMAND
 from exdbsql.cluster.host.ready_loop import ReadyLoop
-from exdbsql.cluster.locks.sequences import SequenceStore
+from exdbsql.cluster.state_machine import SequenceStore
 
 
 class NodeSequenceHost:

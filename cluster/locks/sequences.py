@@ -13,12 +13,13 @@
 
 from collections import defaultdict
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from math import inf
 from typing import Final, NamedTuple, Protocol
 
 from exdbsql.cluster.locks.table import Owner
+from exdbsql.cluster.state_machine import Position, Reservation, SequenceStore
 from exdbsql.schema.errors import DataError, ProgrammingError
 
 SMALLEST: Final = 32
@@ -36,20 +37,6 @@ DROPPED: Final = 2
 Ticket = tuple[int, int]
 """Identifies a draw: the server's term and a serial number."""
 
-Position = tuple[int, int | None]
-"""The next value, and its distance from the last one. The distance is 0 if there is none, and None if it is unknown."""
-
-
-@dataclass(frozen=True, slots=True)
-class Reservation:
-    """The outcome of a log entry that takes values. Only the store interprets the fields after `values`."""
-
-    sequence_id: int
-    values: range
-    version: int
-    distance: int | None = field(repr=False)
-    generation: object = field(repr=False)
-
 
 class Drawn(NamedTuple):
     """The answer to a draw."""
@@ -66,25 +53,6 @@ class Drawn(NamedTuple):
 
 
 Answer = Drawn | Position | int
-
-
-class SequenceStore(Protocol):
-    """The sequences of the replicated state machine."""
-
-    def reserving(self, sequence_id: int, number: int) -> bytes:
-        """The command that takes at most `number` values. Its outcome is a `Reservation` or an error."""
-
-    def returning(self, reservation: Reservation, used: int) -> bytes | None:
-        """The command that returns all but the first `used` values, or None if the log cannot have it."""
-
-    def is_current(self, reservation: Reservation) -> bool:
-        """Whether the sequence has been neither set nor altered since the reservation."""
-
-    def position(self, sequence_id: int, reservation: Reservation | None, used: int) -> Position | None:
-        """The position after all values that any node can have given, or None at the sequence's start."""
-
-    def may_change(self, command: bytes) -> bool:
-        """Whether a command may affect a sequence."""
 
 
 class SequenceHost(Protocol):

@@ -6,8 +6,7 @@ first start. An attach that finds no cluster, or the wrong one, therefore loses 
 
 from collections.abc import Callable, Iterator, Sequence
 
-from exdbsql.cluster.locks.sequences import SequenceStore
-from exdbsql.cluster.state_machine import Origin, Part, StateMachine
+from exdbsql.cluster.state_machine import Origin, Part, SequenceStore, StateMachine
 
 
 class CountedMachine:

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.locks.sequences import Reservation
+from exdbsql.cluster.state_machine import Reservation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.sequences import UNUSED, Position, SequenceValues
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
@@ -55,7 +55,7 @@ class LoggedSequences:
 
 
 class ReplicatedSequences:
-    """The :class:`~exdbsql.cluster.locks.sequences.SequenceStore` of a node."""
+    """The :class:`~exdbsql.cluster.state_machine.SequenceStore` of a node."""
 
     def __init__(self, values: SequenceValues) -> None:
         self._values = values
