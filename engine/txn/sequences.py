@@ -24,6 +24,7 @@ from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.changes.alter_identity import identity_sequence
 from exdbsql.schema.errors import DataError, OperationalError
+from exdbsql.schema.model.changed_objects import changed_sequences
 from exdbsql.schema.model.ddl_actions import SetIdentity
 from exdbsql.schema.model.ddl_statements import AlterSequence, AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -346,15 +347,13 @@ class SequenceValues:
 
     def follow(self, before: Dictionary, after: Dictionary, *, in_cluster: bool) -> None:
         """After DDL, adapt the positions of altered sequences, and remove dropped ones."""
-        if before.sequences == after.sequences:
-            return
         self.follow_options(before, after, in_cluster=in_cluster)
-        ids = {sequence.id for sequence in after.sequences.values()}
+        shared = (self._upcoming, self._increments, self._versions)
         with self._lock:
-            shared = (self._upcoming, self._increments, self._versions)
-            for known in (*shared, self._too_close, self._blocks, self._kept, self._generations):
-                for gone in [one for one in known if one not in ids]:
-                    del known[gone]
+            for gone in [old.id for old, new in changed_sequences(before, after) if old and new is None]:
+                self._take_back(gone)
+                for known in (*shared, self._too_close, self._blocks, self._kept, self._generations):
+                    known.pop(gone, None)
 
     def follow_options(self, before: Dictionary, after: Dictionary, *, in_cluster: bool = False) -> None:
         """Continue each altered sequence from its last value.
@@ -362,14 +361,11 @@ class SequenceValues:
         Below feature level 2, nodes may know different things about that value. Each adapts only its own blocks, and
         the shared position stays (R2).
         """
-        if before.sequences == after.sequences:
-            return
-        former = {sequence.id: sequence for sequence in before.sequences.values()}
         with self._lock:
-            self._take_back(*self._ready_for)
-            for new in after.sequences.values():
-                if (old := former.get(new.id, new)) == new:
+            for old, new in changed_sequences(before, after):
+                if old is None or new is None:
                     continue
+                self._take_back(new.id)
                 if in_cluster and self.has_versions and new.id not in self._versions:
                     self._versions[new.id] = 0
                     self._increments.pop(new.id, None)

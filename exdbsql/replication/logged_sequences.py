@@ -120,6 +120,7 @@ def _take(engine: Engine, sequence_id: int, number: int) -> Reservation | Error:
         taken = values.take(sequence, number)
     except Error as error:
         return error
+    distance = distance and taken.step  # the values follow the current increment, even if setval knew a former one
     return Reservation(sequence_id, taken, values.version(sequence_id), distance, values.generation(sequence_id))
 
 
