@@ -4,8 +4,9 @@
 2. Otherwise its literals are lifted (`lexical`) and its shape is looked up in `_shapes`.
 3. Otherwise it is parsed (`parse`), bound (`bind_statement`), optimized (`rules`) and compiled (`codegen`).
 
-A shape has one variant per combination of pinned literals, which are those that the plan depends on. The cache is valid
-for one mapping of tables. DDL replaces that mapping, which empties the cache.
+A shape has one variant per combination of pinned literals, which are those that the plan depends on. These caches are
+valid for one version of the definitions. After DDL, they take over each earlier plan whose dependencies still hold
+(`plan_dependencies`) when it is next needed.
 """
 
 from __future__ import annotations
@@ -14,12 +15,12 @@ import re
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 from time import perf_counter
 from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.ddl.table_locks import locks_of_change
-from exdbsql.engine.mvcc.catalog import Catalog, definitions_in_force
+from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force
 from exdbsql.engine.mvcc.definition_compiler import register_compiler
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder.locking_clauses import locked_tables
@@ -45,6 +46,8 @@ from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter, groups_to_try
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values, converter
+from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
+from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.short_statements import is_index_read, is_short, sequence_demand
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_SHARE_LOCK, TableLocks
@@ -53,7 +56,7 @@ from exdbsql.schema.changes.view_dependencies import register_resolver
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import Requirement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
+from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath, looked_up
 from exdbsql.schema.model.table import Sequence as SequenceDefinition
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders, parse_statement
@@ -66,9 +69,7 @@ register_resolver(VIEW_RESOLVER)
 T = TypeVar("T")
 
 _CACHED_TEXTS: Final = 2048
-_CACHED_SHAPES: Final = 1024
 _CACHED_LONG_SHAPES: Final = 16
-_CACHED_VARIANTS: Final = 64
 _INVALID: Final = (ProgrammingError, NotSupportedError, DataError)
 _LONG_TEXT: Final = 20_000
 _EXPLAIN: Final = re.compile(r"\s*(?:--|/\*|explain\b)", re.IGNORECASE)
@@ -96,12 +97,12 @@ class PreparedStatement:
         writes: whether it changes a table.
         tables: names of the tables it touches.
         requirements: the privileges that it needs.
-        dictionary: the definitions that it was planned for.
+        dependencies: the objects that it was planned for.
         kinds: the kinds of these tables.
         written_table: the table that it changes, or None.
         converters: convert the user's values to the types of `slots`.
         generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
-        prepare_typed: plans a text with given parameter types, for the same definitions.
+        prepare_typed: plans a text with given parameter types, for a dictionary under which this plan is valid.
         read: the fast path of a small query.
         short: generates the short form of a change with the given steps, if it has one.
         table_locks: the weak locks that it takes.
@@ -119,13 +120,13 @@ class PreparedStatement:
     writes: bool
     tables: tuple[str, ...]
     requirements: tuple[Requirement, ...]
-    dictionary: Dictionary = field(repr=False)
+    dependencies: PlanDependencies = field(repr=False)
     kinds: frozenset[TableKind]
     written_table: str | None
     converters: tuple[Converter | None, ...] = field(repr=False)
     generic_converters: tuple[Converter | None, ...] = field(repr=False)
     slots: tuple[Slot, ...] = field(repr=False)
-    prepare_typed: Callable[[str, ParameterTypes], Bound] = field(repr=False)
+    prepare_typed: Callable[[Dictionary, str, ParameterTypes], Bound] = field(repr=False)
     literal_types: tuple[SqlType | None, ...] = field(repr=False)
     call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
@@ -145,15 +146,16 @@ class PreparedStatement:
 
 
 class Bound(NamedTuple):
-    """A prepared statement and the literals of one text."""
+    """A prepared statement and the literals of one text. It is valid for `dictionary`."""
 
     statement: PreparedStatement
     literals: tuple[Any, ...]
     sql: str
+    dictionary: Dictionary
 
     def typed(self, types: ParameterTypes) -> Bound:
         """The typed plan. A parameter whose own type makes the statement invalid keeps the type of its context."""
-        prepare = self.statement.prepare_typed
+        prepare = partial(self.statement.prepare_typed, self.dictionary)
         with suppress(*_INVALID):
             return prepare(self.sql, types)
         best = self
@@ -176,42 +178,31 @@ class Bound(NamedTuple):
         return self.literals + bind_values(statement.parameters, statement.converters, params)
 
 
-@dataclass(slots=True)
-class _Shape:
-    """The statements of one shape, by the values of its pinned literals."""
-
-    known: tuple[tuple[int, ...], dict[tuple[Any, ...], PreparedStatement]] = field(default_factory=lambda: ((), {}))
-    """Which literals are pinned, and the statements: one value, so that no thread has the one of before and the other of after."""
-
-    def find(self, literals: Sequence[Literal]) -> PreparedStatement | None:
-        pinned, variants = self.known
-        return variants.get(tuple(literals[i].value for i in pinned) if pinned else ())
-
-    def add(self, statement: PreparedStatement, its_pinned: set[int], literals: Sequence[Literal]) -> None:
-        pinned, variants = self.known
-        if not its_pinned <= set(pinned):
-            pinned, variants = tuple(sorted(its_pinned.union(pinned))), {}
-            self.known = pinned, variants
-        _bounded(variants, _CACHED_VARIANTS)
-        variants[tuple(literals[i].value for i in pinned)] = statement
-
-
 class Planner:
     """Prepares and caches the statements of one catalog. It is thread-safe.
 
-    The cache is valid for one version of the definitions. Planning restarts after concurrent DDL.
+    Planning restarts after concurrent DDL.
+
+    Attributes:
+        lasting: the plans that may outlive DDL.
     """
 
     def __init__(
         self, catalog: Catalog, user_functions: UserFunctions | None = None, path: SearchPath = DEFAULT_PATH
     ) -> None:
-        self._path = path
+        self.path = path
         self.user_functions = user_functions or UserFunctions()
-        self._catalog = catalog
-        self._plans = self._none_yet()
+        self.catalog = catalog
+        self.lasting: LastingShapes[PreparedStatement] = LastingShapes()
+        self._plans: _Plans | None = None
 
-    def _none_yet(self) -> _Plans:
-        return _Plans(definitions_in_force(self._catalog), self.user_functions, self._catalog, self._path)
+    def current(self) -> _Plans:
+        """The cache for the definitions in force."""
+        plans = self._plans
+        if plans is None or plans.database is not self.catalog.in_force:
+            plans = self._plans = _Plans(definitions_in_force(self.catalog), self)
+            self.lasting.release_dropped()
+        return plans
 
     def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
         """The prepared statement for a text: the generic plan, or the one for the given parameter `types`.
@@ -220,30 +211,54 @@ class Planner:
         NotSupportedError (what exdbsql lacks, by name); all with `position` where it is known.
         """
         while True:
-            plans = self._plans
-            if plans.database is not self._catalog.in_force:
-                plans = self._plans = self._none_yet()
+            plans = self.current()
             try:
                 bound = plans.prepare(sql, types)
             except Exception:
-                if plans.database is self._catalog.in_force:
+                if plans.database is self.catalog.in_force:
                     raise
             else:
-                if plans.database is self._catalog.in_force:
+                if plans.database is self.catalog.in_force:
                     return bound
 
     def find(self, sql: str) -> Bound | None:
         """The cached statement for a text's shape, or None. This method never plans."""
+        return None if self._plans is None or self.catalog.in_force is None else self.current().find(sql)
+
+    def prepare_typed(
+        self, dependencies: PlanDependencies, dictionary: Dictionary, sql: str, types: ParameterTypes
+    ) -> Bound:
+        """Plan the text of a generic plan with given parameter types, for a dictionary that may be outdated."""
         plans = self._plans
-        return plans.find(sql) if plans.database is self._catalog.in_force else None
+        if plans is None or plans.database.dictionary is not dictionary:
+            plans = _Plans(Definitions(dictionary, dependencies.definitions.tables), self)
+        return plans.prepare(sql, types)
+
+    def while_valid(self, dependencies: PlanDependencies, compiled: Callable[[], T | None]) -> T | None:
+        """Compile a further part of a plan, undisturbed by DDL. The result is None if the plan is outdated."""
+        while (plans := self.current()).holds(dependencies):
+            try:
+                made = compiled()
+            except Exception:
+                if plans.database is self.catalog.in_force:
+                    raise
+            else:
+                if plans.database is self.catalog.in_force:
+                    return made
+        return None
 
     def placeholders(self, sql: str) -> Placeholders:
         """The placeholders of a text, which need not have a generic plan."""
         return deeply(lambda: parse_statement(sql)).placeholders
 
+    def release_dropped(self) -> None:
+        """After DDL, discard the plans that hold dropped tables."""
+        if self._plans is not None:
+            self.current()
+
     def forget(self) -> None:
-        """Discard all plans after a change to the user-defined functions."""
-        self._plans = self._none_yet()
+        """Discard all plans, for example after a change to the user-defined functions."""
+        self.lasting, self._plans = LastingShapes(), None
 
 
 class _Plans:
@@ -251,18 +266,32 @@ class _Plans:
 
     Attributes:
         database: these definitions.
-        user_functions: the user-defined functions.
-        catalog: whose definitions they were.
+        visible: their names under the planner's search path.
     """
 
-    def __init__(self, database: Catalog, user_functions: UserFunctions, catalog: Catalog, path: SearchPath) -> None:
+    def __init__(self, database: Catalog, planner: Planner) -> None:
         self.database = database
-        self.visible = Names(database.dictionary, path)
-        self.user_functions = user_functions
-        self.catalog = catalog
+        self.visible = Names(database.dictionary, planner.path)
+        self._planner = planner
+        self._lasting = planner.lasting
         self._texts: dict[str, Bound] = {}
-        self._shapes: dict[tuple[object, ...], _Shape] = {}
-        self._long_shapes: dict[tuple[object, ...], _Shape] = {}
+        self._shapes: dict[ShapeKey, Shape[PreparedStatement]] = {}
+        self._long_shapes: dict[ShapeKey, Shape[PreparedStatement]] = {}
+
+    def holds(self, dependencies: PlanDependencies) -> bool:
+        """Whether a plan is valid for these definitions."""
+        return dependencies.hold(self.database, self.visible)
+
+    def _taken_over(self, key: ShapeKey) -> Shape[PreparedStatement] | None:
+        """The earlier plans of a shape that are still valid."""
+        shape = self._lasting.get(key, self.holds)
+        if shape is not None:
+            make_room(self._shapes, CACHED_SHAPES)
+            self._shapes[key] = shape
+        return shape
+
+    def _with_literals(self, statement: PreparedStatement, lifted: LiftedText, sql: str) -> Bound:
+        return Bound(statement, _literal_values(statement, lifted.literals, sql), sql, self.database.dictionary)
 
     def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
         """As :meth:`Planner.prepare`."""
@@ -272,16 +301,16 @@ class _Plans:
         if bound is None:
             bound = self._prepare(sql, ())
             if len(sql) < _LONG_TEXT:
-                _bounded(self._texts, _CACHED_TEXTS)
+                make_room(self._texts, _CACHED_TEXTS)
                 self._texts[sql] = bound
         return bound
 
     def find(self, sql: str) -> Bound | None:
         """As :meth:`Planner.find`."""
         lifted = lift_literals(sql)
-        shape = self._shapes.get(lifted.key)
+        shape = self._shapes.get(lifted.key) or self._taken_over(lifted.key)
         statement = None if shape is None else shape.find(lifted.literals)
-        return None if statement is None else Bound(statement, _literal_values(statement, lifted.literals, sql), sql)
+        return None if statement is None else self._with_literals(statement, lifted, sql)
 
     def _prepare(self, sql: str, types: ParameterTypes) -> Bound:
         if _EXPLAIN.match(sql):
@@ -292,24 +321,42 @@ class _Plans:
         is_long = len(sql) >= _LONG_TEXT
         shapes = self._long_shapes if is_long else self._shapes
         key = (lifted.key, types) if types else lifted.key
-        shape = shapes.get(key)
+        shape = shapes.get(key) or (None if is_long else self._taken_over(key))
         statement = shape.find(lifted.literals) if shape is not None else None
         if statement is None:
             statement, pinned = self._compile(sql, lifted, types)
             if shape is None:
-                _bounded(shapes, _CACHED_LONG_SHAPES if is_long else _CACHED_SHAPES)
-                shape = shapes.setdefault(key, _Shape())
+                make_room(shapes, _CACHED_LONG_SHAPES if is_long else CACHED_SHAPES)
+                shape = shapes.setdefault(key, Shape())
             shape.add(statement, pinned, lifted.literals)
-        return Bound(statement, _literal_values(statement, lifted.literals, sql), sql)
+            if not is_long:
+                self._lasting.add(key, shape)
+        return self._with_literals(statement, lifted, sql)
 
     def _compile(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> tuple[PreparedStatement, set[int]]:
         return deeply(lambda: self._compiled(sql, lifted, types))
 
     def _compiled(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> tuple[PreparedStatement, set[int]]:
-        parsed, context, bound = self._bound(sql, lifted, types)
-        function = compile_statement(bound, self.database)
+        names: set[str] = set()
+        token = looked_up.set(names)
+        try:
+            parsed, context, bound = self._bound(sql, lifted, types)
+        finally:
+            looked_up.reset(token)
+        dependencies = PlanDependencies(self.database, self.visible, names.union(context.tables), _changed(bound))
+        # The statement may outlive these definitions, so it must not refer to `self`.
+        planner, database = self._planner, dependencies.definitions
+        if_valid = partial(planner.while_valid, dependencies)
+        function = compile_statement(bound, database)
         count = len(lifted.literals)
-        call = self._watched(function.call, bound, context, sql, lifted, types)
+        call = function.call
+        if depends_on_sizes(bound):
+            again = partial(if_valid, partial(_Plans(database, planner)._function, sql, lifted, types))
+            call = ReplanningFunction(call, map(database.table, context.tables), partial(deeply, again))
+
+        def fast_path(compiled: Callable[..., T | None], *arguments: Any) -> Lazy[T]:
+            return Lazy(partial(if_valid, partial(compiled, *arguments)))
+
         # Sessions with different DateStyles share no plans.
         signature = Signature(parsed.placeholders, context.slots[count:], count, date_style.current.get())
         returns_rows = bound.query is not None or bound.columns
@@ -318,39 +365,37 @@ class _Plans:
             columns=tuple(map(_result_column, bound.columns)) if returns_rows else None,
             parameters=parsed.placeholders,
             source=function.source,
-            explanation=Lazy(partial(plan_lines, bound, self.database.dictionary)),
+            explanation=Lazy(partial(plan_lines, bound, database.dictionary)),
             writes=bool(bound.changes or locked_tables(context)),
             tables=tuple(context.tables),
             requirements=tuple(context.requirements),
-            dictionary=self.database.dictionary,
+            dependencies=dependencies,
             kinds=frozenset(t.kind for t in context.tables.values()),
             written_table=_written(bound, context),
             converters=tuple(converter(slot) for slot in context.slots[count:]),
             generic_converters=tuple(map(generic_converter, context.slots[count:])),
             slots=tuple(context.slots[count:]),
-            prepare_typed=self.prepare,
+            prepare_typed=partial(planner.prepare_typed, dependencies),
             literal_types=tuple(slot.type for slot in context.slots[:count]),
             call=with_row_locks(call) if locked_tables(context) else call,
-            read=self._fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, self.database),
-            short=lambda steps: self._fast_path(
-                compile_write, bound, signature, self.database, self.catalog, steps
-            ).get(),
-            table_locks=Lazy(
-                partial(
-                    _table_locks, bound, [*context.tables.values()], locked_tables(context), self.database.dictionary
-                )
+            read=fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, database),
+            short=cache(
+                lambda steps: fast_path(compile_write, bound, signature, database, planner.catalog, steps).get()
             ),
-            bulk=self._fast_path(
+            table_locks=Lazy(
+                partial(_table_locks, bound, [*context.tables.values()], locked_tables(context), database.dictionary)
+            ),
+            bulk=fast_path(
                 compile_bulk,
                 None if bound.tables else bound.change,
                 parsed.placeholders,
                 context.slots,
                 count,
-                self.database,
+                database,
             ),
             is_index_read=Lazy(partial(is_index_read, bound)),
-            sequence_demand=Lazy(partial(sequence_demand, bound, self.database.dictionary)),
-            is_short=Lazy(partial(is_short, bound, self.database.dictionary)),
+            sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
+            is_short=Lazy(partial(is_short, bound, database.dictionary)),
         )
         return statement, {i for i in range(count) if context.slots[i].pinned}
 
@@ -372,44 +417,17 @@ class _Plans:
         context.runs, context.names = runs, self.visible
         for slot, t in zip(context.slots[len(lifted.literals) :], types, strict=False):
             slot.type, slot.given = t, t is not None
-        context.functions, context.aggregates = self.user_functions.functions, self.user_functions.aggregates
+        functions = self._planner.user_functions
+        context.functions, context.aggregates = functions.functions, functions.aggregates
         try:
             return parsed, context, bind_statement(parsed.tree, context, self.database)
         except ProgrammingError as error:
             error._table_ids = tuple(table.id for table in context.tables.values())
             raise
 
-    def _watched(
-        self,
-        call: Run,
-        bound: BoundStatement,
-        context: StatementContext,
-        sql: str,
-        lifted: LiftedText,
-        types: ParameterTypes,
-    ) -> Run:
-        """The function, planned again when tables have another size, if that may decide anything."""
-        if not depends_on_sizes(bound):
-            return call
-
-        def compile_again() -> Run:
-            return compile_statement(self._bound(sql, lifted, types)[2], self.database).call
-
-        return ReplanningFunction(call, context.tables, self.catalog, partial(deeply, compile_again))
-
-    def _fast_path(self, compiled: Callable[..., T | None], *what: Any) -> Lazy[T]:
-        """What `compiled` gives when it is first asked for; None if DDL came before that, or meanwhile."""
-
-        def make() -> T | None:
-            try:
-                made = compiled(*what)
-            except Exception:
-                if self.catalog.in_force is self.database:
-                    raise
-                return None
-            return made if self.catalog.in_force is self.database else None
-
-        return Lazy(make)
+    def _function(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> Run:
+        """The statement's function, planned for the present sizes of its tables."""
+        return compile_statement(self._bound(sql, lifted, types)[2], self.database).call
 
     def _explain(self, sql: str, options: ExplainOptions, types: ParameterTypes) -> Bound:
         analyze = options.analyze
@@ -434,18 +452,18 @@ class _Plans:
             writes=analyze and inner.statement.writes,
             tables=inner.statement.tables,
             requirements=inner.statement.requirements,
-            dictionary=inner.statement.dictionary,
+            dependencies=inner.statement.dependencies,
             kinds=inner.statement.kinds,
             written_table=inner.statement.written_table if analyze else None,
             converters=inner.statement.converters,
             generic_converters=inner.statement.generic_converters,
             slots=inner.statement.slots,
-            prepare_typed=self.prepare,
+            prepare_typed=lambda _, text, given: self.prepare(text, given),
             literal_types=inner.statement.literal_types,
             call=explained,
             table_locks=inner.statement.table_locks,
         )
-        return Bound(statement, inner.literals, sql)
+        return Bound(statement, inner.literals, sql, inner.dictionary)
 
 
 def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | None:
@@ -489,6 +507,11 @@ def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], 
     return frozenset(lock for lock in locks if lock[0] > 0)  # temporary tables have negative ids
 
 
+def _changed(bound: BoundStatement) -> list[tuple[str, bool]]:
+    """The tables that a statement changes, each with whether it may do more than insert."""
+    return [(change.row.table.name, _effects(change) != [(None, False)]) for change in bound.changes]
+
+
 def _effects(change: Change) -> list[tuple[Collection[int] | None, bool]]:
     """For each thing that a change may do to a row: the assigned columns (None: an insert), and whether it deletes."""
     match change:
@@ -510,10 +533,3 @@ def _written(bound: BoundStatement, context: StatementContext) -> str | None:
 
 def _result_column(column: OutputColumn) -> ResultColumn:
     return ResultColumn(column.name, column.type or TEXT, column.origin)
-
-
-def _bounded(cache: dict[Any, Any], limit: int) -> None:
-    """Drop the older half of a cache that is full; cheaper than keeping an order of use."""
-    if len(cache) >= limit:
-        for key in list(cache)[: limit // 2]:
-            cache.pop(key, None)

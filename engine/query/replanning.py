@@ -11,9 +11,10 @@ on which indexes exist.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InArray, InList, InSubquery
 from exdbsql.engine.query.ir.plan import Join, Limit, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
@@ -35,25 +36,18 @@ def depends_on_sizes(bound: BoundStatement) -> bool:
 class ReplanningFunction:
     """A statement's function that calls `compile_again` when table sizes no longer match its plan."""
 
-    __slots__ = ("_bounds", "_catalog", "_compile_again", "_dictionary", "_run", "_tables")
+    __slots__ = ("_bounds", "_compile_again", "_run", "_stores")
 
-    def __init__(self, run: Run, tables: Iterable[str], catalog: Catalog, compile_again: Callable[[], Run]) -> None:
+    def __init__(self, run: Run, stores: Iterable[TableStore], compile_again: Callable[[], Run | None]) -> None:
         self._run = run
-        self._catalog = catalog
-        self._dictionary = catalog.dictionary
-        self._tables = tuple(tables)
+        self._stores = tuple(stores)
         self._compile_again = compile_again
         self._bounds = self._measured()
 
     def _measured(self) -> list[tuple[Any, int, int]]:
         """Each table's rows, and between which counts the plan serves."""
-        found = []
-        for name in self._tables:
-            store = self._catalog.tables.get(name)
-            if store is not None:
-                count = len(store.rows)
-                found.append((store, count // FACTOR - SOME_ROWS, count * FACTOR + SOME_ROWS))
-        return found
+        counts = ((store, len(store.rows)) for store in self._stores)
+        return [(store, count // FACTOR - SOME_ROWS, count * FACTOR + SOME_ROWS) for store, count in counts]
 
     def __call__(self, txn: Any, parameters: tuple[Any, ...]) -> Any:
         """Run the statement."""
@@ -66,11 +60,5 @@ class ReplanningFunction:
     def _plan_again(self) -> None:
         """Replace the function; the old one is as right, and stays where the definitions have changed meanwhile."""
         self._bounds = self._measured()
-        if self._catalog.dictionary is not self._dictionary:
-            return
-        try:
-            run = self._compile_again()
-        except Error:
-            return
-        if self._catalog.dictionary is self._dictionary:
-            self._run = run
+        with suppress(Error):
+            self._run = self._compile_again() or self._run

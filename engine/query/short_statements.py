@@ -197,7 +197,7 @@ def _is_referred_to(change: Insert | Update | Delete, dictionary: Dictionary) ->
     if isinstance(change, Insert) and (change.conflict is None or change.conflict.new_row is None):
         return False
     table = change.row.table
-    references = [key for other in dictionary.tables.values() for key in other.foreign_keys if key.parent == table.name]
+    references = [key for _, key in dictionary.referencing(table.name)]
     if not isinstance(change, Update):
         return bool(references)
     names = {name for key in references for name in key.parent_columns}

@@ -61,7 +61,7 @@ class DatabaseStatistics:
     def indexes(self, name: str) -> list[IndexDef]:
         """A table's indexes, including unique constraints and excluding the primary key."""
         dictionary = self.database.dictionary
-        found = [i for i in dictionary.indexes.values() if i.table == name and i.is_plain]
+        found = [index for index in dictionary.indexes_of(name) if index.is_plain]
         for key in dictionary.tables[name].uniques:
             columns = tuple(IndexColumn(c) for c in key.columns)
             found.append(IndexDef(key.name, name, columns, unique=not key.deferrable))
@@ -71,9 +71,9 @@ class DatabaseStatistics:
         """The partial indexes of a table and those over expressions, bound once for each index that is made."""
         dictionary, store = self.database.dictionary, self.database.tables[name]
         found = []
-        for definition in dictionary.indexes.values():
+        for definition in dictionary.indexes_of(name):
             index = store.indexes.get(definition.name)
-            if definition.table == name and isinstance(index, ComputedIndex):
+            if isinstance(index, ComputedIndex):
                 if index.bound is None:
                     index.bound = bound_index(dictionary.tables[name], definition, dictionary)
                 found.append((definition, index.bound))

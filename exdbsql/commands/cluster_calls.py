@@ -102,7 +102,7 @@ class NodeCalls:
         try:
             return [str(path) for path in replication.attach(params, discard=on_local_changes == "discard")]
         finally:
-            self._database.statements.forget()
+            self._database.statements.forget_plans()
             self._database.follow_early_data()
 
     def detach(self) -> None:

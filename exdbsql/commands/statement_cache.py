@@ -1,8 +1,8 @@
 """Caches parsed and planned statements by SQL text.
 
 All sessions of a database share one cache. The key is the exact text, because applications repeat a few statements. The
-planner has a second cache for statements that differ only in literals. An entry is rebuilt when DDL replaces the
-dictionary for which it was planned.
+planner has a second cache for statements that differ only in literals. An entry belongs to one dictionary. After
+DDL it is made anew from the planner's statement, which is planned again only if its own objects have changed.
 """
 
 from collections.abc import Callable, Sequence
@@ -73,7 +73,7 @@ class PlannedStatement:
 
     Attributes:
         statement: the planner's.
-        dictionary: the dictionary it was planned for; it is stale once the engine has another.
+        dictionary: the dictionary for which it is valid; it is stale once the engine has another.
         run: the compiled statement, called with a transaction and its values.
         bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
         read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
@@ -125,7 +125,7 @@ class PlannedStatement:
 
     def __init__(self, bound: Bound, *, typed: bool = False) -> None:
         statement = bound.statement
-        dictionary = statement.dictionary
+        dictionary = bound.dictionary
         columns = statement.columns
         self.statement = statement
         self.dictionary = dictionary
@@ -426,7 +426,9 @@ class StatementCache:
         last = self._last_found
         if last is not None and last[0] is sql and last[1].dictionary is self._catalog.dictionary:
             return last[1]
-        bound = self._planner.find(sql) if self._catalog.dictionary is self._dictionary else None
+        if self._catalog.dictionary is not self._dictionary:
+            self.forget()
+        bound = self._planner.find(sql)
         if bound is None:
             return None
         planned = self._of(bound)
@@ -450,19 +452,29 @@ class StatementCache:
 
     def _of(self, bound: Bound) -> PlannedStatement:
         base = self._bases.get(id(bound.statement))
-        if base is None or base.statement is not bound.statement:
+        if base is None or base.statement is not bound.statement or base.dictionary is not bound.dictionary:
             planned = PlannedStatement(bound)
             _remember(self._bases, id(bound.statement), planned)
             return planned
         return base.with_literals(bound)
 
     def forget_plans(self) -> None:
-        """The functions are others: plan everything anew."""
-        self._planner.forget()
-        self.forget()
+        """Discard the plans of all search paths."""
+        self._other_paths.clear()
+        for cache in self._of_all_paths():
+            cache._planner.forget()
+            cache._clear()
 
     def forget(self) -> None:
-        """The dictionary is another: let go of statements that hold tables which are gone."""
+        """After DDL, release the statements that hold dropped tables."""
+        for cache in self._of_all_paths():
+            cache._planner.release_dropped()
+            cache._clear()
+
+    def _of_all_paths(self) -> list["StatementCache"]:
+        return [self, *filter(None, (reference() for reference in self._in_use.valuerefs()))]
+
+    def _clear(self) -> None:
         self._dictionary = self._catalog.dictionary
         self.planned.clear()
         for authorized in list(self._authorized.values()):
@@ -471,10 +483,6 @@ class StatementCache:
         self._only_typed.clear()
         self._last_found = None
         self._bases.clear()
-        self._other_paths.clear()
-        for reference in self._in_use.valuerefs():
-            if (other := reference()) is not None:
-                other.forget_plans()
 
 
 def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = None) -> None:

@@ -29,6 +29,7 @@ from uuid import UUID
 
 from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.statement_arguments import sendable
+from exdbsql.engine.mvcc.catalog import definitions_in_force
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
@@ -109,7 +110,7 @@ def run_logged(block: TransactionBlock, planned: PlannedStatement, call: Call, v
             _repeat(block, conflict)
         finally:
             session.statement = None
-        if planned.dictionary is not block.dictionary():
+        if not _is_current(block, planned):
             raise DefinitionsChanged
     if planned.writes or any(store.name in planned.tables for store in transaction.by_table):
         _note(transaction, planned, values, outcome, _General(call, before, given))
@@ -148,6 +149,14 @@ def follow(block: TransactionBlock) -> None:
         _repeat(block, conflict)
 
 
+def _is_current(block: TransactionBlock, planned: PlannedStatement) -> bool:
+    """Whether a plan that has run can run again, because DDL has not changed its objects."""
+    if planned.dictionary is block.dictionary():
+        return True
+    engine = block.enter()._database
+    return block.dictionary() is engine.dictionary and planned.statement.dependencies.hold(definitions_in_force(engine))
+
+
 def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
     """Run all statements again, in a transaction that takes the place of the block's.
 
@@ -155,9 +164,9 @@ def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
         ConflictError: `conflict`, if one of them has another outcome than before. The old transaction then stays.
         Error: what one of them raises on the newest rows, such as a unique violation.
     """
-    former, dictionary = block.enter(), block.dictionary()
+    former = block.enter()
     entries = former.log or []
-    if any(entry is None or entry[0].dictionary is not dictionary for entry in entries):
+    if any(entry is None or not _is_current(block, entry[0]) for entry in entries):
         raise conflict
     transaction = block.start()
     transaction.former, transaction.began_at = former, former.began_at

@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextvars import ContextVar
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -48,6 +49,17 @@ class SearchPath(NamedTuple):
 
 DEFAULT_PATH: Final = SearchPath()
 STORED_PATH: Final = SearchPath(schemas=(PUBLIC_SCHEMA,), is_stored=True)
+
+looked_up: Final[ContextVar[set[str] | None]] = ContextVar("looked_up", default=None)
+"""While a statement is planned, collects the stored names on which its meaning depends."""
+ALL_NAMES: Final = ""
+"""Among these, stands for the whole dictionary. No object has an empty name."""
+
+
+def note_names(*stored: str) -> None:
+    """Record that the statement being planned depends on what these names mean."""
+    if (found := looked_up.get()) is not None:
+        found.update(stored)
 
 
 @lru_cache(1024)
@@ -106,6 +118,7 @@ class Names:
     def relation(self, parts: Sequence[str]) -> str:
         """The stored name for ``[[database.]schema.]name``. The relation need not exist."""
         if tuple(parts[:-1]) in ((), (TEMPORARY_SCHEMA,)) and self.is_temporary(parts[-1]):
+            note_names(parts[-1])
             return parts[-1]
         return self._resolve(parts, self.is_relation)
 
@@ -138,10 +151,11 @@ class Names:
         if name.startswith(SEPARATOR) and name != bare_name(name):
             if not (self.path.is_stored or self.in_database(name)):
                 raise NotSupportedError(f'cross-database references are not implemented: "{name}"')
-            return name
-        if len(parts) > 1:
-            return stored_name(database, parts[-2], name)
-        candidates = [stored_name(database, schema, name) for schema in self.searched or ("",)]
+            candidates = [name]
+        else:
+            schemas = parts[-2:-1] or self.searched or ("",)
+            candidates = [stored_name(database, schema, name) for schema in schemas]
+        note_names(*candidates)
         return next(filter(exists, candidates), candidates[0]) if len(candidates) > 1 else candidates[0]
 
     def _is_own_database(self, name: str) -> bool:
@@ -193,6 +207,7 @@ class _VisibleTypes(Mapping[str, SqlType]):
             stored = self._names.type((spelling,))
         else:
             stored = stored_name(database, schema, name) if schema else spelling
+            note_names(stored)
         if split_name(stored)[0] != database:
             raise KeyError(spelling)
         return self._names.dictionary.types[stored]

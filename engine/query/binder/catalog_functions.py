@@ -29,6 +29,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
+from exdbsql.schema.model.search_path import ALL_NAMES, note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import children, walk
 from exdbsql.schema.types.sql_types import OID, REGPROC, TEXT, SqlType, array_of
@@ -156,6 +157,7 @@ def _call(binder: ExpressionBinder, node: syntax.Call, overloads: Overloads, res
 
 
 def _implementation(context: StatementContext, name: str) -> Any:
+    note_names(ALL_NAMES)
     if name in INQUIRIES:
         inquiry = PrivilegeInquiry(INQUIRIES[name], context.names)
         return lambda role, target, *rest: inquiry(

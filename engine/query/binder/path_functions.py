@@ -1,15 +1,17 @@
 """Binds the functions that depend on the session's database and search path."""
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Call, Const
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
-from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.errors import Error
+from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names, split_identifiers
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values.array import Array
 
@@ -36,11 +38,25 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
     if call.name in _TAKE_RELATIONS and call.args[0].type is not None and call.args[0].type.is_text:
         resolve = _table if call.name == "table_digest" else _sequence
         function = context.made.setdefault(resolve.__name__, lru_cache(64)(lambda text: resolve(names, text)))
+        text = _constant_text(context, call.args[0]) if call.name == "nextval" else None
+        if text is None:
+            note_names(ALL_NAMES)
+        else:
+            with suppress(Error):  # The call reports it.
+                resolve(names, text)  # The plan depends on the names that this looks up.
         name = Call(
             TEXT, call.args[0].nullable, "regclass", "stored({0})", call.args[:1], names=(("stored", function),)
         )
         return replace(call, args=(name, *call.args[1:]))
     return call
+
+
+def _constant_text(context: StatementContext, arg: Expr) -> str | None:
+    """The value of a string literal, to which the plan is then pinned. None for any other expression."""
+    if isinstance(arg, Param) and arg.slot < len(context.literals):
+        context.slots[arg.slot].pinned = True
+        return str(context.literals[arg.slot].value)
+    return arg.value if isinstance(arg, Const) and isinstance(arg.value, str) else None
 
 
 def _current_schema(transaction: Any) -> str | None:

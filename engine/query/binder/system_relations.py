@@ -1,6 +1,6 @@
 """Binds system relations and sequences in FROM, and the system column ``tableoid``.
 
-Catalog rows are computed when a statement is bound. A statement is valid for one dictionary, so they are never stale.
+Catalog rows are computed when a statement is bound. Any DDL outdates its plan, so they are never stale.
 """
 
 from collections.abc import Callable, Sequence
@@ -19,6 +19,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
+from exdbsql.schema.model.search_path import ALL_NAMES, note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
 
@@ -32,6 +33,7 @@ def catalog_source(context: StatementContext) -> CatalogSource:
     """The source that all parts of a statement share."""
     from exdbsql.engine.query.binder.catalog_source import BoundSource  # It imports the whole binder.
 
+    note_names(ALL_NAMES)
     source: CatalogSource = context.made.get("catalog") or BoundSource(context.session_names or context.names)
     context.made["catalog"] = source
     return source

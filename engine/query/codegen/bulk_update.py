@@ -115,13 +115,8 @@ def _is_plain(change: Update, scan: Scan, catalog: Catalog) -> bool:
 
 def _columns_of_foreign_keys(name: str, dictionary: Dictionary) -> frozenset[str]:
     """The columns of a table that refer to others, or are referred to."""
-    found: list[str] = []
-    for table in dictionary.tables.values():
-        for key in table.foreign_keys:
-            if table.name == name:
-                found += key.columns
-            if key.parent == name:
-                found += key.parent_columns
+    found = [column for key in dictionary.tables[name].foreign_keys for column in key.columns]
+    found += [column for _, key in dictionary.referencing(name) for column in key.parent_columns]
     return frozenset(found)
 
 

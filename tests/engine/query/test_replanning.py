@@ -65,11 +65,22 @@ def test_other_definitions_leave_the_old_plan_to_whoever_holds_it() -> None:
     bound = tables.planner.prepare(JOIN)
     first = inner_run(bound)
     tables.fill(0, 5000)
-    for statement in parse_ddl("CREATE TABLE c (id integer)"):
+    for statement in parse_ddl("CREATE INDEX c ON b (id)"):
         tables.database.execute_ddl(statement)
     assert tables.run(bound) == [(i, f"b{i % 7}") for i in range(5)]
     assert inner_run(bound) is first
-    assert tables.planner.prepare(JOIN) is not bound
+    assert tables.planner.prepare(JOIN).statement is not bound.statement
+
+
+def test_a_plan_follows_the_sizes_after_ddl_on_other_tables() -> None:
+    tables = Tables()
+    first = inner_run(tables.planner.prepare(JOIN))
+    tables.fill(0, 5000)
+    tables.database.execute_ddl(parse_ddl("CREATE TABLE c (id integer)")[0])
+    bound = tables.planner.prepare(JOIN)
+    assert inner_run(bound) is first
+    assert tables.run(bound) == [(i, f"b{i % 7}") for i in range(5)]
+    assert inner_run(bound) is not first
 
 
 def test_a_statement_of_one_table_is_not_watched() -> None:

@@ -1,0 +1,102 @@
+"""What a plan depends on, so that it can outlive DDL on other objects.
+
+A plan depends on every stored name that its binding looked up, whether or not an object had that name. That includes the
+candidates earlier in the search path. It also depends on what these objects name, and a change depends on the tables that
+its foreign keys reach. A plan that reads the system catalogs depends on the whole dictionary.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from exdbsql.engine.mvcc.catalog import Catalog, Definitions
+from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, schema_key
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.search_path import ALL_NAMES, Names
+from exdbsql.schema.model.table import ReferentialAction
+
+_ONLY_CHECKS: Final = {ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT}
+
+
+class PlanDependencies:
+    """The state of the objects that a plan was made for.
+
+    Args:
+        definitions: what the plan was made for.
+        names: the names of those definitions under the plan's search path.
+        looked_up: the stored names that binding looked up.
+        changed: the tables that the plan changes, each with whether it may update or delete rows.
+
+    Attributes:
+        is_general: whether any DDL outdates the plan.
+        definitions: the dictionary and only the tables that the plan needs. A plan that outlives DDL must hold no
+            others, or it would keep the rows of dropped tables in memory.
+    """
+
+    __slots__ = ("_path", "_states", "_visible", "definitions", "is_general")
+
+    def __init__(
+        self, definitions: Catalog, names: Names, looked_up: set[str], changed: Iterable[tuple[str, bool]]
+    ) -> None:
+        dictionary, tables = definitions.dictionary, definitions.tables
+        self.is_general = ALL_NAMES in looked_up
+        linked = (name for table, removes in changed for name in _linked(dictionary, table, removes=removes))
+        needed = _with_references(dictionary, looked_up).union(linked)
+        self._path = names.path
+        self._visible = names.searched, dictionary.hidden
+        self._states = {name: _state(definitions, names, name) for name in needed}
+        self.definitions = Definitions(dictionary, {name: tables[name] for name in needed if name in tables})
+
+    def hold(self, definitions: Catalog, names: Names | None = None) -> bool:
+        """Whether the plan is valid for other definitions. `names` are theirs under the plan's search path."""
+        if self.is_general:
+            return definitions.dictionary is self.definitions.dictionary
+        names = names or Names(definitions.dictionary, self._path)
+        return self._visible == (names.searched, definitions.dictionary.hidden) and all(
+            _state(definitions, names, name) == state for name, state in self._states.items()
+        )
+
+
+def _with_references(dictionary: Dictionary, names: set[str]) -> set[str]:
+    """The names, and those that their objects' types, expressions and queries use."""
+    found, todo = set(names), list(names)
+    for name in todo:
+        entries = [(part, name) for part in ("tables", "views", "types")]
+        entries += [("indexes", index.name) for index in dictionary.indexes_of(name)]
+        terms = (term for entry in entries for term in dictionary.terms_of(*entry))
+        more = {term[1] for term in terms if term[0] in ("name", "type", "columns")}
+        more.update(sequence.name for sequence in dictionary.sequences_of(name))
+        todo += more - found
+        found |= more
+    return found
+
+
+def _linked(dictionary: Dictionary, table: str, *, removes: bool) -> Iterator[str]:
+    """The tables that the foreign key checks and actions of a change can reach."""
+    yield from (key.parent for key in dictionary.tables[table].foreign_keys)
+    seen, parents = {table}, [table] if removes else []
+    for parent in parents:
+        for child, key in dictionary.referencing(parent):
+            yield child.name
+            if child.name not in seen and not {key.on_update, key.on_delete} <= _ONLY_CHECKS:
+                seen.add(child.name)
+                parents.append(child.name)
+
+
+def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
+    """Everything about a name that a plan may have built in."""
+    dictionary, access = definitions.dictionary, definitions.dictionary.access
+    if name in dictionary.tables and (store := definitions.tables.get(name)) is not None:
+        children = dictionary.structure.entries.get(("parent", name))
+        indexes = dictionary.indexes_of(name), *store.indexes.values()
+        return dictionary.tables[name], store, indexes, children, dictionary.sequences_of(name)
+    if (view := dictionary.views.get(name)) is not None:
+        options = [(name, option) in access.view_options for option in VIEW_OPTIONS]
+        return view, access.acl(ObjectKey("view", name)).owner, options
+    if (sequence := dictionary.sequences.get(name)) is not None:
+        user = names.path.user  # The short form of a change checks this privilege in the plan's own dictionary.
+        may_draw = user == SUPERUSER or (
+            access.allows(user, schema_key(name), "USAGE")
+            and access.allows(user, ObjectKey("sequence", name), "USAGE", "UPDATE")
+        )
+        return sequence, id(sequence), may_draw
+    return dictionary.types.get(name), name in dictionary.relation_names()

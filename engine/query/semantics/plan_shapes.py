@@ -1,0 +1,89 @@
+"""The caches of plans by the shape of their text, which is the text without its literals."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from operator import attrgetter
+from typing import Any, Final, Generic, Protocol, TypeVar
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.parser.lexical import Literal
+from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
+
+CACHED_SHAPES: Final = 1024
+_CACHED_VARIANTS: Final = 64
+
+ShapeKey = tuple[object, ...]
+
+
+class _Plan(Protocol):
+    @property
+    def dependencies(self) -> PlanDependencies: ...
+
+
+P = TypeVar("P", bound=_Plan)
+
+
+@dataclass(slots=True)
+class Shape(Generic[P]):
+    """The plans of one shape, by the values of its pinned literals."""
+
+    known: tuple[tuple[int, ...], dict[tuple[Any, ...], P]] = field(default_factory=lambda: ((), {}))
+    """Which literals are pinned, and the plans. They form one value, so that a thread sees a matching pair."""
+
+    def find(self, literals: Sequence[Literal]) -> P | None:
+        """The plan for these literals, or None."""
+        pinned, variants = self.known
+        return variants.get(tuple(literals[i].value for i in pinned) if pinned else ())
+
+    def add(self, plan: P, its_pinned: set[int], literals: Sequence[Literal]) -> None:
+        """Add a plan that depends on the literals at the positions `its_pinned`."""
+        pinned, variants = self.known
+        if not its_pinned <= set(pinned):
+            pinned, variants = tuple(sorted(its_pinned.union(pinned))), {}
+            self.known = pinned, variants
+        make_room(variants, _CACHED_VARIANTS)
+        variants[tuple(literals[i].value for i in pinned)] = plan
+
+    def only(self, keeps: Callable[[PlanDependencies], bool]) -> "Shape[P]":
+        """A shape with the plans whose dependencies pass a test."""
+        pinned, variants = self.known
+        return Shape((pinned, {key: plan for key, plan in variants.copy().items() if keeps(plan.dependencies)}))
+
+
+class LastingShapes(Generic[P]):
+    """The plans that may outlive DDL. They are validated when they are next needed, so DDL does not visit them."""
+
+    def __init__(self) -> None:
+        self._shapes: dict[ShapeKey, Shape[P]] = {}
+        self._stores: set[TableStore] = set()
+
+    def add(self, key: ShapeKey, shape: Shape[P]) -> None:
+        """Keep the plans of a shape, except those that any DDL outdates."""
+        lasting = shape.only(lambda dependencies: not dependencies.is_general)
+        if lasting.known[1]:
+            make_room(self._shapes, CACHED_SHAPES)
+            self._shapes[key] = lasting
+            for plan in lasting.known[1].values():
+                self._stores.update(plan.dependencies.definitions.tables.values())
+
+    def get(self, key: ShapeKey, holds: Callable[[PlanDependencies], bool]) -> Shape[P] | None:
+        """The plans of a shape that are still valid, or None if the shape is unknown."""
+        shape = self._shapes.get(key)
+        return None if shape is None else shape.only(holds)
+
+    def release_dropped(self) -> None:
+        """Discard the plans that hold dropped or replaced tables, so that the rows are freed."""
+        dropped = set(filter(attrgetter("dropped"), self._stores.copy()))
+        if dropped:
+            self._stores -= dropped
+            for key, shape in self._shapes.copy().items():
+                plans = list(shape.known[1].values())
+                if any(not dropped.isdisjoint(plan.dependencies.definitions.tables.values()) for plan in plans):
+                    self._shapes.pop(key, None)
+
+
+def make_room(cache: dict[Any, Any], limit: int) -> None:
+    """Drop the older half of a cache that is full; cheaper than keeping an order of use."""
+    if len(cache) >= limit:
+        for key in list(cache)[: limit // 2]:
+            cache.pop(key, None)

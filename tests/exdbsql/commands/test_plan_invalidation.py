@@ -1,0 +1,153 @@
+"""DDL outdates exactly the plans that depend on what it changes."""
+
+import gc
+import weakref
+
+import pytest
+
+import exdbsql
+from exdbsql.engine.query import prepare
+
+SCHEMA = """
+CREATE ROLE ann; CREATE SCHEMA first; GRANT ALL ON SCHEMA first TO ann;
+CREATE TYPE mood AS ENUM ('sad', 'ok'); CREATE DOMAIN small AS int CHECK (value < 10); CREATE SEQUENCE s;
+CREATE TABLE p (id int PRIMARY KEY, n int); INSERT INTO p VALUES (1, 10), (2, 20), (3, 30), (4, 40), (5, 50);
+CREATE TABLE c (id serial PRIMARY KEY, p int REFERENCES p ON DELETE CASCADE, n bigint DEFAULT nextval('s'));
+CREATE TABLE other (id int PRIMARY KEY); CREATE VIEW v AS SELECT n FROM p WHERE id = 1;
+GRANT ALL ON p, c, v TO ann; GRANT ALL ON SEQUENCE s, c_id_seq TO ann; SET search_path = first, public
+"""
+STATEMENTS = [
+    ("SELECT n FROM p WHERE id = ?", (1,)),
+    ("SELECT n FROM p WHERE id = ?", (1.0,)),
+    ("SELECT * FROM v JOIN p USING (n)", ()),
+    ("INSERT INTO c (p) VALUES (?)", (1,)),
+    ("UPDATE p SET n = ? WHERE id = 2", (20,)),
+    ("DELETE FROM p WHERE id = ?", (9,)),
+    ("SELECT 'ok'::mood, 1::small, nextval('s')", ()),
+]
+
+
+@pytest.fixture
+def con(database):
+    with database.connect() as con:
+        con.autocommit = True
+        run(con, SCHEMA)
+        yield con
+
+
+def run(con, script):
+    for statement in script.split(";"):
+        con.execute(statement)
+
+
+def repeat(con, sql, parameters=()):
+    """The result of the last of enough runs to compile the short forms."""
+    for _ in range(3):
+        cursor = con.execute(sql, parameters)
+    return cursor.fetchall() if cursor.description else None
+
+
+@pytest.mark.parametrize("role", ["exdb", "ann"])
+@pytest.mark.parametrize(
+    "ddl",
+    [
+        "CREATE TABLE x (id serial PRIMARY KEY); CREATE INDEX ON x (id); ALTER TABLE x ADD n int; DROP TABLE x",
+        "ALTER TABLE other ADD CHECK (id > 0); CREATE VIEW w AS TABLE p; COMMENT ON TABLE p IS 'parents'",
+        "CREATE ROLE bob; GRANT SELECT ON p TO bob; CREATE SCHEMA unused; CREATE TYPE unused.mood AS ENUM ()",
+    ],
+)
+def test_unrelated_ddl_compiles_nothing(con, monkeypatch, role, ddl):
+    con.execute(f"SET ROLE {role}")
+    for statement in STATEMENTS:
+        repeat(con, *statement)
+    run(con, f"RESET ROLE; {ddl}; SET ROLE {role}")
+    for compiler in ("bind_statement", "compile_statement"):
+        monkeypatch.setattr(prepare, compiler, None)
+    assert [repeat(con, *statement) for statement in STATEMENTS][:3] == [[(10,)], [(10,)], [(10, 1)]]
+
+
+@pytest.mark.parametrize(
+    ("query", "ddl", "expected"),
+    [
+        ("SELECT * FROM p WHERE id = 1", "ALTER TABLE p ADD x int DEFAULT 7", [(1, 10, 7)]),
+        ("SELECT count(*) FROM p", "CREATE TABLE first.p (id int)", [(0,)]),
+        ("SELECT count(*) FROM p", "CREATE TEMP TABLE p (id int)", [(0,)]),
+        ("SELECT count(*) FROM p", "CREATE VIEW first.p AS SELECT 1", [(1,)]),
+        ("SELECT count(*) FROM other", "DROP TABLE other; CREATE VIEW other AS SELECT 1", [(1,)]),
+        ("SELECT n FROM v", "CREATE OR REPLACE VIEW public.v AS SELECT n FROM p WHERE id = 2", [(20,)]),
+        ("SELECT enum_last(NULL::mood)::text", "ALTER TYPE mood ADD VALUE 'glad'", [("glad",)]),
+        ("SELECT enum_last(NULL::mood)::text", "CREATE TYPE first.mood AS ENUM ('new')", [("new",)]),
+        ("SELECT nextval('s') > 99", "CREATE SEQUENCE first.s START 100", [(True,)]),
+        ("SELECT nextval('' || 's') > 99", "CREATE SEQUENCE first.s START 100", [(True,)]),
+        ("SELECT current_schemas(false)::text", "DROP SCHEMA first", [("{public}",)]),
+        ("SELECT count(*) FROM pg_class WHERE relname = 'fresh'", "CREATE TABLE fresh ()", [(1,)]),
+        ("SELECT to_regclass('fresh') IS NULL", "CREATE TABLE fresh ()", [(False,)]),
+        ("SELECT has_table_privilege('ann', 'other', 'SELECT')", "GRANT SELECT ON other TO ann", [(True,)]),
+        ("INSERT INTO c (p) VALUES (1) RETURNING n > 99", "ALTER SEQUENCE s RESTART 100", [(True,)]),
+    ],
+)
+def test_related_ddl_changes_the_result(con, query, ddl, expected):
+    assert repeat(con, query) != expected
+    run(con, ddl)
+    assert repeat(con, query) == expected
+
+
+@pytest.mark.parametrize(
+    ("statement", "ddl", "sqlstate"),
+    [
+        ("SELECT 5::small", "ALTER DOMAIN small ADD CHECK (value < 3)", "23514"),
+        ("INSERT INTO c (p) VALUES (1)", "DELETE FROM c; CREATE UNIQUE INDEX ON c (p)", "23505"),
+        ("UPDATE p SET n = 20 WHERE id = 1", "UPDATE p SET n = 1 WHERE id = 1; CREATE UNIQUE INDEX ON p (n)", "23505"),
+        (
+            "DELETE FROM p WHERE id = 5",
+            "INSERT INTO p VALUES (5); CREATE TABLE d (p int REFERENCES p); INSERT INTO d VALUES (5)",
+            "23503",
+        ),
+        (
+            "DELETE FROM p WHERE id = 5",
+            (
+                "INSERT INTO p VALUES (5); INSERT INTO c VALUES (99, 5); CREATE TABLE d (c int REFERENCES c);"
+                "INSERT INTO d VALUES (99)"
+            ),
+            "23503",
+        ),
+        ("SELECT n FROM p WHERE id = 1", "REVOKE SELECT ON p FROM ann", "42501"),
+        ("SELECT n FROM p WHERE id = 1", "REVOKE USAGE ON SCHEMA public FROM public", "42P01"),
+        ("INSERT INTO c (p) VALUES (1)", "REVOKE ALL ON SEQUENCE s FROM ann", "42501"),
+        ("SELECT n FROM v", "CREATE ROLE bob; ALTER VIEW v OWNER TO bob", "42501"),
+        ("SELECT n FROM v", "REVOKE SELECT ON p FROM ann; ALTER VIEW v SET (security_invoker = true)", "42501"),
+    ],
+)
+def test_related_ddl_is_enforced(con, statement, ddl, sqlstate):
+    con.execute("SET ROLE ann")
+    repeat(con, statement)
+    run(con, f"RESET ROLE; {ddl}; SET ROLE ann")
+    with pytest.raises(exdbsql.Error) as raised:
+        repeat(con, statement)
+    assert raised.value.sqlstate == sqlstate
+
+
+def test_a_new_index_is_used(con):
+    explain = "EXPLAIN SELECT id FROM p WHERE n = 10"
+    assert "by_n" not in str(repeat(con, explain))
+    con.execute("CREATE INDEX by_n ON p (n)")
+    assert "by_n" in str(repeat(con, explain))
+
+
+def test_plans_do_not_keep_the_rows_of_a_dropped_table(con, database):
+    con.execute("CREATE INDEX by_id ON other (id)")
+    index = weakref.ref(database.engine.tables["other"].indexes["by_id"])
+    for statement in [*STATEMENTS, ("SELECT * FROM other", ()), ("SELECT count(*) FROM pg_class", ())]:
+        repeat(con, *statement)
+    con.execute("DROP TABLE other")
+    gc.collect()
+    assert index() is None
+
+
+def test_a_read_committed_transaction_is_replayed_after_unrelated_ddl(con, database):
+    with database.connect() as other:
+        other.autocommit = True
+        run(other, "BEGIN ISOLATION LEVEL READ COMMITTED; UPDATE p SET n = n + 1 WHERE id = 1")
+        run(con, "CREATE TABLE unrelated (); UPDATE p SET n = n + 100 WHERE id = 1")
+        other.execute("COMMIT")
+    assert repeat(con, "SELECT n FROM v") == [(111,)]
