@@ -48,6 +48,7 @@ class SchemaOwner(Protocol):
     dictionary: Dictionary
     tables: dict[str, TableStore]
     in_force: Definitions | None
+    after_schema_change: Callable[[Definitions], None]
     tables_by_id: dict[int, TableStore]
     head: tuple[int, int]
     memory_limit: int | None
@@ -182,6 +183,7 @@ def install_schema_change(
     """Install a prepared change under the commit lock. `rows` publishes the accompanying row version."""
     if schema_change.made is database.dictionary:
         return
+    before = Definitions(database.dictionary, database.tables)
     database.in_force = None
     try:
         _replace(database, schema_change, advances=rows is None)
@@ -189,6 +191,7 @@ def install_schema_change(
             rows()
     finally:
         database.in_force = Definitions(database.dictionary, database.tables)
+    database.after_schema_change(before)
 
 
 def finish_definitions(database: SchemaOwner, schema_change: SchemaChange) -> None:

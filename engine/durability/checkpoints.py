@@ -2,13 +2,18 @@
 
 A checkpoint reads a snapshot and blocks no transaction. There is no background thread: each committing thread writes a
 part, in proportion to the log's growth. Log size and recovery time thus stay proportional to the database size.
+Schema changes count by the time that their replay would take (:mod:`exdbsql.engine.durability.replay_cost`).
 """
 
 import logging
 from collections.abc import Callable, Generator
+from threading import get_ident
 from typing import Final
 
+from exdbsql.engine.durability.replay_cost import ReplayCost
 from exdbsql.engine.log.wal import CheckpointFile, WriteAheadLog
+from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import Error
 
@@ -16,6 +21,12 @@ log = logging.getLogger("exdbsql.engine")
 
 SMALL_LOG: Final = 32 << 20
 """A log of fewer bytes needs no checkpoint: a start reads it in a second or two."""
+
+SHORT_REPLAY_S: Final = 2.0
+"""Schema changes that take less time to replay need no checkpoint."""
+
+BYTES_PER_S: Final = 8 << 20
+"""For the pace of a checkpoint, a second of replay counts as this much log."""
 
 SHARE: Final = 4
 """So many bytes of a checkpoint are written for each that a commit has added to the log."""
@@ -41,12 +52,33 @@ class Checkpoints:
         self._writing = new_lock()
         self._written_for = 0
         self._put_off = 0
+        self._cost: ReplayCost | None = None
+        self._cost_s = self._paid_s = 0.0
+        self._due_at_s = self._next_due_at_s = SHORT_REPLAY_S
+        self._ddl_thread = 0
+
+    def follow(self, database: EngineState) -> None:
+        """Count the schema changes of a database from now on. Its state is that of the newest checkpoint."""
+        cost = self._cost = ReplayCost(database)
+
+        def count(before: Definitions) -> None:
+            cost.add(before)
+            self._cost_s, self._ddl_thread = cost.total_s, get_ident()
+
+        database.after_schema_change = count
+        self._cost_s = self._paid_s = 0.0
+        self._due_at_s = self._limit_s()
+
+    def _limit_s(self) -> float:
+        """The cost at which a checkpoint of the current state needs a successor."""
+        return self._cost_s + max(SHORT_REPLAY_S, 0.0 if self._cost is None else self._cost.load_s())
 
     @property
     def is_due(self) -> bool:
-        """Whether the log has outgrown the last checkpoint and no checkpoint is in progress."""
+        """Whether the log has outgrown the last checkpoint in size or in time, and none is in progress."""
         grown = self._log.size - self._put_off
-        return not self.is_under_way and grown > max(SMALL_LOG, self._log.checkpoint_size)
+        is_large = grown > SMALL_LOG and grown > self._log.checkpoint_size
+        return (is_large or self._cost_s > self._due_at_s) and not self.is_under_way
 
     def begin(self, make: Callable[[], Content]) -> None:
         """Start a checkpoint, discarding any unfinished one.
@@ -76,7 +108,7 @@ class Checkpoints:
             if is_brief:
                 grown = min(grown, BRIEF // SHARE)
             self._written_for += grown
-            self._write(grown * SHARE)
+            self._write((grown + self._pay_for_ddl(is_brief)) * SHARE)
         except Error as error:
             self._give_up(error)
         except BaseException:  # an interrupt: what it hit is not known
@@ -84,6 +116,14 @@ class Checkpoints:
             raise
         finally:
             self._writing.release()
+
+    def _pay_for_ddl(self, is_brief: bool) -> int:
+        """The bytes of log that recent schema changes count as. Only their own thread takes a large share."""
+        owed_s = self._cost_s - self._paid_s
+        if is_brief or get_ident() != self._ddl_thread:
+            owed_s = min(owed_s, BRIEF / SHARE / BYTES_PER_S)
+        self._paid_s += owed_s
+        return int(owed_s * BYTES_PER_S)
 
     def write_whole(self, make: Callable[[], Content]) -> None:
         """Write a complete checkpoint now.
@@ -109,7 +149,8 @@ class Checkpoints:
         file, head, records = make()
         self._rest, self.is_under_way = (file, records), True
         # What has made it due is nothing that the next commit alone has to answer for.
-        self._written_for = self._log.end
+        self._written_for, self._next_due_at_s = self._log.end, self._limit_s()
+        self._paid_s = max(self._paid_s, min(self._due_at_s, self._cost_s))
         file.write(head)
 
     def _write(self, size: int) -> None:
@@ -124,10 +165,11 @@ class Checkpoints:
                 return
         file.finish()
         self._rest, self.is_under_way, self._put_off = None, False, 0
+        self._due_at_s = self._next_due_at_s
 
     def _give_up(self, error: Error) -> None:
         self._abandon()
-        self._put_off = self._log.size
+        self._put_off, self._due_at_s = self._log.size, self._limit_s()
         log.warning("no checkpoint could be written, so the log keeps growing: %s", error)
 
     def _abandon(self) -> None:

@@ -12,6 +12,7 @@ from typing import Self
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import image, load
+from exdbsql.engine.durability.progress import LOADING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
@@ -22,15 +23,20 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack
 
 
-def recover(engine: Database, log: WriteAheadLog) -> str:
+def recover(engine: Database, log: WriteAheadLog, checkpoints: Checkpoints | None = None) -> str:
     """Load the checkpoint and the later records into an empty engine. Return the stored start-up schema."""
-    chunks = log.checkpoint()
+    checkpoint_bytes, log_bytes = log.recovery_bytes()
+    progress = RecoveryProgress(log.folder, checkpoint_bytes, log_bytes)
+    chunks = progress.follow(LOADING, log.checkpoint(), checkpoint_bytes)
     (schema,) = unpack(next(chunks, b"\x91\xa0"))
     load(engine, chunks)
+    if checkpoints is not None:
+        checkpoints.follow(engine)
     replay = Replay(engine)
-    for record in log.records():
+    for record in progress.follow(REPLAYING, log.records(), log_bytes):
         replay.play(read(record))
     engine.row_ids.follow(engine.tables.values())
+    progress.finish()
     return str(schema)
 
 
@@ -88,12 +94,13 @@ class Storage:
         self.engine = Database(schema, memory_limit=self.engine.memory_limit, debug=self.engine.is_debug)
         if seed is not None:
             seed.load(self.engine)
+        self._checkpoints.follow(self.engine)
         self._log.begin_first_segment()
         self._attach()
         self.write_checkpoint()
 
     def _restore(self, schema: Dictionary | None) -> None:
-        self.schema = recover(self.engine, self._log)
+        self.schema = recover(self.engine, self._log, self._checkpoints)
         if schema is not None:
             mismatch = schema_mismatch(self.schema, self.engine.dictionary, schema, self._log.folder)
             if mismatch is not None:

@@ -155,6 +155,15 @@ class WriteAheadLog:
             return False
         return all(self._path(n, _SEGMENT).stat().st_size <= _HEADER.size for n in self._numbers(_SEGMENT))
 
+    def recovery_bytes(self) -> tuple[int, int]:
+        """The sizes of the newest checkpoint and of the segments after it. Both are 0 if they cannot be found."""
+        try:
+            newest = max(self._numbers(_CHECKPOINT))
+            segments = [self._path(number, _SEGMENT) for number in self._numbers(_SEGMENT) if number >= newest]
+            return self._path(newest, _CHECKPOINT).stat().st_size, sum(path.stat().st_size for path in segments)
+        except (OSError, ValueError):  # reading them reports the cause
+            return 0, 0
+
     def checkpoint(self) -> Iterator[bytes]:
         """The records of the newest checkpoint.
 

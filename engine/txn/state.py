@@ -67,6 +67,7 @@ class EngineState:
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
+        after_schema_change: called under the commit lock, with the definitions that were replaced.
         before_ddl: called with the text, statement and dictionary of permanent DDL in a transaction. It may refuse it,
             and returns the version of the rules that apply to it.
     """
@@ -105,6 +106,7 @@ class EngineState:
         self.prune_wanted = False
         self.redo: Redo | None = None
         self.on_database_removed: Callable[[str], None] = lambda name: None
+        self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.before_ddl: Callable[..., int] | None = None
         self._closed = False
         self.origin = node_id

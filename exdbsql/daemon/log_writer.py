@@ -14,19 +14,22 @@ from datetime import datetime
 from queue import SimpleQueue
 from typing import Final, Self, TextIO
 
+from exdbsql.engine.durability import progress
+
 LAST_WORDS_S: Final = 1.0
 """How long the end of the process waits for what was said last."""
 
 
 class Output(logging.Handler):
-    """Writes lines to standard output, and otherwise unhandled warnings to standard error, with ISO 8601 timestamps.
+    """Writes lines to standard output, and unhandled warnings and recovery progress to standard error, with the time.
 
     Used as a context manager; may be called from any thread. With `as_json`, each line is a JSON object, which
     includes the `fields` attribute of a record.
     """
 
     def __init__(self, *, as_json: bool = False) -> None:
-        super().__init__(logging.WARNING)
+        super().__init__()
+        self.addFilter(lambda record: record.levelno >= logging.WARNING or record.name == progress.log.name)
         self._as_json = as_json
         self._queue: SimpleQueue[tuple[TextIO | None, str] | None] = SimpleQueue()
         self._thread = threading.Thread(target=self._write, name="exdbsql-output", daemon=True)
@@ -58,6 +61,7 @@ class Output(logging.Handler):
         self._thread.start()
         if not logging.root.handlers:
             logging.root.addHandler(self)
+            progress.log.setLevel(logging.INFO)
         return self
 
     def __exit__(self, *exception: object) -> None:

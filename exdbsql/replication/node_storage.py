@@ -46,6 +46,7 @@ from exdbsql.cluster.threads.fibers import offload
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import ALL, OWN, image, load
+from exdbsql.engine.durability.progress import LOADING, READING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
@@ -132,6 +133,8 @@ class NodeStorage:
         self._node_id = node_id
         self._log = reader or WriteAheadLog(folder, NODE_FORMAT)
         self._checkpoints = Checkpoints(self._log)
+        checkpoint_bytes, self._log_bytes = self._log.recovery_bytes()
+        self._progress = RecoveryProgress(folder, checkpoint_bytes, self._log_bytes)
         self._given_schema = schema
         self._is_schema_unchecked = False
         self.is_alone = self.has_detached_changes = self._is_replaced = False
@@ -150,12 +153,14 @@ class NodeStorage:
                 _tell_of_others(folder)
             else:
                 self._read_files()
+            self._own_count = len(self._own)
             begins = is_new or (reader is None and self._is_blank())
             if begins:
                 self._schema, self._base, self._image = schema.to_sql(), schema, None
             self.engine = Engine(self._base, memory_limit=memory_limit, debug=debug)
             if begins and seed is not None:
                 seed.load_rows(self.engine, OWN)
+            self._checkpoints.follow(self.engine)
             self._redo = Redo(self.engine, self._log)
             self._redo_synced = 0
             if is_new:
@@ -241,7 +246,7 @@ class NodeStorage:
 
     def _saves(self) -> Iterator[Save]:
         """What was saved since; everything else goes to `_own`."""
-        for packed in self._log.records():
+        for packed in self._progress.follow(READING, self._log.records(), self._log_bytes):
             record = read(packed)
             if record[0] == "save":
                 yield _read_save(record)
@@ -255,17 +260,27 @@ class NodeStorage:
         self._replication = replication
         self._under_way = replication.with_local_writes
 
+    def restoring(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
+        """Report the progress while the checkpoint's replicated state is restored."""
+        return self._progress.follow(LOADING, pieces, self._log.checkpoint_size)
+
     def restored(self) -> None:
         """Add the node-local rows after the checkpoint's replicated state is restored."""
         chunks, self._image = self._image, None
         if chunks is not None:
-            load(self.engine, chunks)
+            load(self.engine, self._progress.follow(LOADING, chunks, self._log.checkpoint_size))
+            self._checkpoints.follow(self.engine)
 
     def play_before(self, index: int) -> None:
         """Replay the local records that precede the entry at `index`."""
         self.restored()
-        own = self._own
-        while own and own[0][1] < index:
+        own, saved = self._own, self._saved
+        first, last = (0, 0) if saved is None else (self._next_index - len(saved.entries), saved.committed + 1)
+        entries_done, total = min(index, last) - first, last - first + self._own_count
+        while True:
+            self._progress.note(REPLAYING, entries_done + self._own_count - len(own), total)
+            if not own or own[0][1] >= index:
+                return
             self._play(own.popleft())
 
     def _play(self, record: Sequence[Any]) -> None:
@@ -323,6 +338,7 @@ class NodeStorage:
                 hint="Start the node as a member, then call detach().",
             )
         self.play_before(1 << 63)
+        self._progress.finish()
         self.engine.exchange.staged.clear()
         mismatch = schema_mismatch(self._schema, self.engine.dictionary, self._given_schema, self._log.folder)
         if mismatch is not None:

@@ -214,7 +214,7 @@ class ReplicatedStateMachine:
             self._parts = early_data.Parts.from_chunks(chunks)
             self.named = self.named.after(chunks)
             self._local_write_tokens = LocalWriteTokens.from_chunk(next(chunks, b""))
-            self._engine.import_replicated(chunks)
+            self._engine.import_replicated(self.starting.restoring(chunks))
             self.starting.restored()
             return
         if self._storage is not None:

@@ -1,0 +1,76 @@
+"""Estimates how long recovery would take to repeat schema changes, which can be short in the log and slow to apply.
+
+The estimate follows from what a change has built. It depends neither on the form of its log record, nor on whether the
+work was done ahead of the commit.
+"""
+
+from itertools import islice
+from time import thread_time
+from typing import Final
+from weakref import WeakKeyDictionary
+
+from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.model.changed_objects import changed_tables
+
+CHANGE_S: Final = 0.001
+"""The time for any schema change, and again for each table that it touches."""
+ROW_S: Final = 1e-6
+"""The time to load, convert, check or index one row."""
+
+SAMPLE_ROWS: Final = 16
+SAMPLE_S: Final = 0.001
+
+
+class ReplayCost:
+    """Follows the schema changes of a database.
+
+    Attributes:
+        total_s: the estimate for all changes so far.
+    """
+
+    def __init__(self, database: EngineState) -> None:
+        self.total_s = 0.0
+        self._database = database
+        self._row_s = WeakKeyDictionary(
+            {index: ROW_S for store in database.tables.values() for index in store.indexes.values()}
+        )
+
+    def add(self, before: Definitions) -> None:
+        """Add the change that has just replaced `before`. The caller holds the commit lock."""
+        database, cost_s = self._database, CHANGE_S
+        for old, new in changed_tables(before.dictionary, database.dictionary):
+            cost_s += CHANGE_S
+            if new is None:
+                continue
+            store = database.tables[new.name]
+            is_kept = old is not None and before.tables[old.name] is store
+            if old is None or not is_kept or (old.checks, old.foreign_keys) != (new.checks, new.foreign_keys):
+                cost_s += len(store.rows) * ROW_S
+            for index in store.indexes.values():
+                if index not in self._row_s:
+                    self._row_s[index] = ROW_S + (_expression_s(index, store) if index.is_computed else 0.0)
+                    cost_s += len(store.rows) * self._row_s[index]
+        self.total_s += cost_s
+
+    def load_s(self) -> float:
+        """The time to load a checkpoint of the current state, which includes building all indexes."""
+        return sum(map(self._table_load_s, self._database.tables.values()))
+
+    def _table_load_s(self, store: TableStore) -> float:
+        indexes_s = sum(self._row_s.get(index, ROW_S) for index in list(store.indexes.values()))
+        return CHANGE_S + len(store.rows) * (ROW_S + indexes_s)
+
+
+def _expression_s(index: Index, store: TableStore) -> float:
+    """The least time that the index's expressions take for one of a few rows."""
+    times: list[float] = []
+    for row in islice(store.rows.values(), SAMPLE_ROWS):
+        began = thread_time()
+        index.value_of(row)
+        times.append(thread_time() - began)
+        if len(times) > 1 and sum(times) > SAMPLE_S:
+            break
+    return min(times, default=0.0)
