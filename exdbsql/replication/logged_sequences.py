@@ -13,7 +13,6 @@ from exdbsql.cluster.state_machine import Reservation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.sequences import UNUSED, Position, SequenceValues
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
-from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 from exdbsql.schema.types import codec
 
@@ -107,12 +106,8 @@ def apply(engine: Engine, index: int, kind: str, arguments: list[Any]) -> object
     return engine.apply_to_sequences(index, change)
 
 
-def _find(engine: Engine, sequence_id: int) -> Sequence | None:
-    return next((one for one in engine.dictionary.sequences.values() if one.id == sequence_id), None)
-
-
 def _take(engine: Engine, sequence_id: int, number: int) -> Reservation | Error:
-    sequence, values = _find(engine, sequence_id), engine.sequences
+    sequence, values = engine.dictionary.sequence_by_id(sequence_id), engine.sequences
     if sequence is None:
         return ProgrammingError(f"sequence number {sequence_id} does not exist", sqlstate=UNDEFINED_TABLE)
     _, distance = values.position(sequence_id) or (sequence.start, UNUSED)
@@ -125,5 +120,5 @@ def _take(engine: Engine, sequence_id: int, number: int) -> Reservation | Error:
 
 
 def _return(engine: Engine, sequence_id: int, arguments: list[Any]) -> None:
-    if (sequence := _find(engine, sequence_id)) is not None:
+    if (sequence := engine.dictionary.sequence_by_id(sequence_id)) is not None:
         engine.sequences.give_back(sequence, *arguments)
