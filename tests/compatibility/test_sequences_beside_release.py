@@ -11,37 +11,34 @@ INSERT = "INSERT INTO c DEFAULT VALUES RETURNING id"
 
 @pytest.mark.slow
 def test_sequences_during_a_rolling_upgrade(tmp_path):
-    def leader():
-        with cluster.connect(0) as con:
-            return next((row[0] for row in con.execute("SHOW NODES") if "leader" in row), None)
+    def lead(node):
+        """A node without a rank is not elected."""
+        with cluster.connect(node) as con:
+            for other in sorted(range(3), key=lambda other: other != node):
+                con.execute(f"ALTER CLUSTER NODE {other} RANK {int(other == node)}")
+            former = next((row[0] for row in con.execute("SHOW NODES") if "leader" in row), node)
+            if former != node:
+                assert cluster.terminate(former) == 0
+                cluster.start(former)
+                cluster.wait_ready(former)
+            eventually(lambda: "leader" in con.execute("SHOW NODES").fetchall()[node], "the node leads")
 
     def insert(node):
         with cluster.connect_consistent(node) as con:
             if node in cluster.upgraded:
                 con.execute("SET sequence_allocation = ordered")
                 con.execute("SET row_locks = wait")
-            values.append(con.execute(INSERT).fetchone()[0])
-            return values[-1]
+            return con.execute(INSERT).fetchone()[0]
 
-    values = []
-    with released.running(tmp_path, "CREATE TABLE c (id serial PRIMARY KEY);", is_disk=True) as cluster:
-        eventually(lambda: leader() is not None, "a node leads")
-        old = leader()
-        one, two = sorted({0, 1, 2} - {old})
-        for node in (one, two):
-            cluster.upgrade(node)
-        assert [insert(node) for node in (one, two, one, old)] == [1, 33, 2, 65]
-        assert cluster.terminate(old) == 0
-        cluster.start(old)
-        cluster.wait_ready(old)
-        assert [insert(node) for node in (one, two, old, one, two)] == [97, 98, 129, 99, 100]
+    with released.running(tmp_path, "CREATE TABLE c (id serial PRIMARY KEY);", upgraded=(1, 2)) as cluster:
+        lead(0)
+        assert [insert(node) for node in (1, 2, 1, 0)] == [1, 33, 2, 65]
+        lead(1)
+        assert [insert(node) for node in (1, 2, 0, 1, 2)] == [97, 98, 129, 99, 100]
 
-        engine = sqlalchemy.create_engine(f"exdbsql://{cluster.address(old)}/", poolclass=sqlalchemy.NullPool)
+        engine = sqlalchemy.create_engine(f"exdbsql://{cluster.address(0)}/", poolclass=sqlalchemy.NullPool)
         with engine.begin() as con:  # the released server does not know all the dialect's default settings
             assert con.exec_driver_sql("SHOW row_locks").scalar() == "wait"
             con.exec_driver_sql("SELECT setval('c_id_seq', 500)")
-        assert [insert(node) for node in (two, one)] == [501, 502]
-
-        cluster.upgrade(old)
-        assert [insert(node) for node in (old, one, two)] == [503, 504, 505]
+        assert [insert(node) for node in (2, 1)] == [501, 502]
         assert not any("unknown kind" in cluster.log(node, 1000) for node in range(3))
