@@ -14,10 +14,10 @@ from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
 COMPILED = {
-    "exdbsql/cluster/core": "ballot bootstrap describe elections entries follower invariants leader lineage log "
-    "membership message_codec persistence phases progress quorum raft ready recovery "
+    "exdbsql/cluster/core": "ballot bootstrap describe elections entries follower invariants leader leases lineage log "
+    "membership message_codec persistence phases progress quorum raft read_index ready recovery "
     "settings watermarks",
-    "exdbsql/cluster/host": "apply_wait listener node proposals ready_loop runtime window",
+    "exdbsql/cluster/host": "apply_wait current_reads listener node proposals read_calls ready_loop runtime window",
     "exdbsql/cluster/replica": "agreements deduplication fencing machine outbox replica status",
     "exdbsql/cluster/threads": "fine_timer io_lock polled_connections poller request_queue self_pipe socket_calls",
     "exdbsql/cluster/transport": "channels link peer tcp wire",

@@ -49,7 +49,7 @@ def message(m: Message) -> str:
         return f"Found {kind}{short(m.cluster)} with i{short(m.receiver_incarnation)} [{members(m.members)}]"
     if isinstance(m, Append):
         entries = ", ".join(entry(e) for e in m.entries[:4]) + (f", … {len(m.entries)}" if len(m.entries) > 4 else "")
-        return f"Append t{m.term} after {m.prev_index}:{m.prev_term} [{entries}] commit {m.commit}"
+        return f"{name} t{m.term} after {m.prev_index}:{m.prev_term} [{entries}] commit {m.commit}"
     if isinstance(m, msg.Answer):
         return f"Answer i{short(m.asker_incarnation)} t{m.term} {configuration(m.configuration)}"
     if isinstance(m, Propose):

@@ -3,7 +3,8 @@
 1. A node that hears from no leader requests pre-votes. They change no state, so a partitioned node cannot disrupt the
    cluster with a high term. A node that recently heard from a leader refuses.
 2. With enough pre-votes, the node starts a new term, votes for itself and requests votes.
-3. With enough votes, it requests confirmation (ballot.py). With enough confirmations, it becomes leader.
+3. With enough votes, it requests confirmation (ballot.py). With enough confirmations, it becomes leader. A node that
+   has backed a read lease delays both its confirmation and its own leadership until the lease has ended (leases.py).
 
 Recovering nodes vote and flag their votes, but do not become candidates. In a leadership transfer the successor starts
 an election immediately, and voters do not wait for the election timeout.
@@ -39,6 +40,7 @@ class Elections:
         self.core = core
         self.pre_ballot = Ballot(core.id)
         self.ballot = Ballot(core.id)
+        self._delayed: tuple[int, ConfirmRequest] | None = None
 
     # ---- the candidate ----
 
@@ -130,7 +132,7 @@ class Elections:
     def lead_if_confirmed(self) -> None:
         """R6 (b'): nothing is appended, sent or truncated before this."""
         c = self.core
-        if c.role == CONFIRMING and self.ballot.won(c.rule, c.configuration):
+        if c.role == CONFIRMING and not c.promise.holds and self.ballot.won(c.rule, c.configuration):
             self.lead()
 
     def lead(self) -> None:
@@ -176,7 +178,17 @@ class Elections:
         c = self.core
         if m.term == c.term and c.voted_for == sender and c.voted_incarnation == m.candidate_incarnation:
             c.reset_deadline()
-            c.send(sender, Confirmation(c.cluster, c.term, m.question, m.candidate_incarnation, c.incarnation))
+            if c.promise.holds:
+                self._delayed = sender, m
+            else:
+                c.send(sender, Confirmation(c.cluster, c.term, m.question, m.candidate_incarnation, c.incarnation))
+
+    def resume(self) -> None:
+        """Take the steps that a promise has delayed."""
+        delayed, self._delayed = self._delayed, None
+        if delayed is not None and delayed[1].cluster == self.core.cluster:
+            self.on_confirm_request(delayed[0], delayed[1])
+        self.lead_if_confirmed()
 
     def _has_leader(self) -> bool:
         """Whether this node leads, or heard a leader within the election time-out."""

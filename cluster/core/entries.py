@@ -113,6 +113,7 @@ class Append:
         """Whether this certainly equals another message, judged without comparing entry contents."""
         return (
             self.entries is other.entries
+            and type(self) is type(other)
             and self.prev_index == other.prev_index
             and self.commit == other.commit
             and self.term == other.term
@@ -120,6 +121,12 @@ class Append:
             and self.prev_leader == other.prev_leader
             and self.cluster == other.cluster
         )
+
+
+class GuardedAppend(Append):
+    """An Append whose entries the follower may not commit early (R12). The receiver must support feature level 2."""
+
+    __slots__ = ()
 
 
 @dataclass(slots=True, init=False, unsafe_hash=True)

@@ -3,7 +3,8 @@
 If an entry contradicts a committed one, the node halts, keeps its data and reports it (committed-log preservation, R5).
 
 A follower that forms a quorum with its leader knows that a command is committed as soon as it holds it, and reports
-this in its acknowledgement. A commit at such a follower takes one round trip, as it does at the leader.
+this in its acknowledgement. A commit at such a follower takes one round trip, as it does at the leader. The
+leader forbids this with a GuardedAppend while other nodes hold read leases (R12).
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import msgpack
 
-from exdbsql.cluster.core.entries import COMMAND, READ_MARK, Append, AppendReply
+from exdbsql.cluster.core.entries import COMMAND, READ_MARK, Append, AppendReply, GuardedAppend
 from exdbsql.cluster.core.message_codec import configuration_from_wire
 from exdbsql.cluster.core.messages import MAX_NUMBER, Heartbeat, HeartbeatReply, SnapshotChunk, SnapshotReply
 from exdbsql.cluster.core.phases import FOLLOWER, NORMAL, RECOVERING
@@ -83,6 +84,7 @@ class Follower:
         c = self.core
         return (
             c.phase == NORMAL
+            and not isinstance(m, GuardedAppend)
             and not c.config.durable
             and leader in c.present
             and m.entries[-1].term == m.term

@@ -5,6 +5,7 @@
 The commit rule is Raft's: an entry of the leader's term that a quorum holds is committed, with all earlier entries.
 Acknowledgements of recovering nodes count (R6 b). For a recovering node, the leader appends a RECOVERY entry that names
 its incarnation. Recovery ends when that entry is committed on the node, since it was appended after the node restarted.
+The holders of read leases must have an entry too (R12, leases.py), and are sent entries and the commit index at once.
 
 With the `lazy` setting, entries go immediately only to the followers needed for a quorum, chosen by which answered
 first last time. The others receive them later, in larger batches (:data:`LAG`). If the chosen followers do not answer,
@@ -25,7 +26,17 @@ from typing import TYPE_CHECKING, Final
 import msgpack
 
 from exdbsql.cluster.core.configuration import Configuration
-from exdbsql.cluster.core.entries import COMMAND, CONFIG, NOOP, READ_MARK, RECOVERY, Append, AppendReply, Entry
+from exdbsql.cluster.core.entries import (
+    COMMAND,
+    CONFIG,
+    NOOP,
+    READ_MARK,
+    RECOVERY,
+    Append,
+    AppendReply,
+    Entry,
+    GuardedAppend,
+)
 from exdbsql.cluster.core.follower import REFUSED, TAKEN
 from exdbsql.cluster.core.message_codec import configuration_to_wire
 from exdbsql.cluster.core.messages import Heartbeat, HeartbeatReply, SnapshotChunk, SnapshotReply, TimeoutNow
@@ -59,6 +70,10 @@ class Leader:
         self.heartbeat_at = 0
         self.handing_to: int | None = None
         self.handing_until = 0
+        self.term_start = 0
+        """The index of this leader's first entry."""
+        self.exposed = 0
+        """The highest index that another node may have applied, if it exceeds the commit index."""
         self.telling = False
         """Whether this turn tells everybody what is committed."""
         self._news: dict[int, int] = {}
@@ -82,6 +97,7 @@ class Leader:
         c = self.core
         self.progress = {}
         self.handing_to = None
+        self.term_start = self.exposed = c.log.last_index + 1
         self._news, self._news_for_all = {}, c.log.last_index
         self._quick, self._urgent = frozenset(), c.log.last_index
         self._asking.clear()
@@ -112,6 +128,10 @@ class Leader:
     def expect(self, node_id: int) -> None:
         """A follower waits for entries that it has proposed."""
         self._asking.add(node_id)
+
+    def hasten(self, node_id: int, index: int) -> None:
+        """A follower's readers wait until it knows that `index` is committed."""
+        self._news[node_id] = max(index, self._news.get(node_id, 0))
 
     def sync_members(self) -> None:
         """Replicate to members and joining nodes, and to a removed node until it learns of its removal or disconnects."""
@@ -179,6 +199,7 @@ class Leader:
         self.telling = True
         self.sync_members()
         self._pace_snapshots()
+        c.grants.tick()
         if c.now >= self.heartbeat_at:
             self._beat()
         if not c.rule.is_quorum(c.configuration, self.answering()):
@@ -280,6 +301,8 @@ class Leader:
             self._commit()
         if c.role != LEADER:
             return
+        if c.read_service.waiting:
+            c.read_service.flush()
         if self._asking:
             self._prefer_asking()
         patient = self._may_wait_for_quick()
@@ -321,6 +344,7 @@ class Leader:
         c = self.core
         return (
             to not in self._quick
+            and to not in c.grants.holders
             and to not in c.membership.joiners
             and to not in c.membership.farewells
             and p.state == REPLICATE
@@ -339,7 +363,8 @@ class Leader:
             return
         self._is_trim = True
         if len(quick) > 1 or not self._needs_others():
-            for node_id in sorted(quick - self._quick) + sorted(quick & self._quick):
+            candidates = sorted(quick - self._quick) + sorted(quick & self._quick)
+            for node_id in sorted(candidates, key=c.grants.holders.__contains__):
                 if c.rule.is_quorum(c.configuration, (quick - {node_id}) | {c.id}):
                     quick.discard(node_id)
         self._quick = frozenset(quick)
@@ -353,7 +378,7 @@ class Leader:
             return  # nobody has acknowledged anything new
         matches = [(i, p.match) for i, p in self.progress.items()]
         matches.append((c.id, own))
-        index = self.committed(matches)
+        index = c.grants.limit(self.committed(matches))
         if index > c.commit and c.log.term_at(index) == c.term:
             if c.config.lazy:
                 self._note_news(c.commit + 1, index)
@@ -367,17 +392,17 @@ class Leader:
 
     def _note_news(self, first: int, last: int) -> None:
         """Who waits for these, which are committed now."""
-        log, news = self.core.log, self._news
+        log = self.core.log
         for index in range(first, last + 1):
             entry = log.entry(index)
             if entry.kind == COMMAND or entry.kind == READ_MARK:
-                news[entry.node_id] = index
+                self.hasten(entry.node_id, index)
             else:
                 self._news_for_all = index
 
     def _is_news(self, to: int, p: Progress) -> bool:
         """Whether a follower is to hear at once of what is committed."""
-        if self.telling or not self.core.config.lazy or p.recovering:
+        if self.telling or not self.core.config.lazy or p.recovering or to in self.core.grants.holders:
             return True
         return p.sent_commit < self._news_for_all or p.sent_commit < self._news.get(to, 0)
 
@@ -393,6 +418,8 @@ class Leader:
 
     def _feed(self, to: int, p: Progress) -> None:
         c, log = self.core, self.core.log
+        if c.grants.holders and not c.reads.understands(to):
+            return  # it could commit early; the grants are not renewed
         if p.state == SNAPSHOT:
             self._feed_snapshot(to, p)
             return
@@ -420,11 +447,26 @@ class Leader:
         entries = log.batch(p.next, max_entries, c.config.max_append_bytes) if max_entries else ()
         term = log.term_at(prev)
         assert term is not None
-        c.send(to, Append(c.cluster, c.term, prev, term, entries, c.commit, c.begun.get(term, 0)))
+        if entries and self._forbids_early_commit(to, entries[-1]):
+            c.send(to, GuardedAppend(c.cluster, c.term, prev, term, entries, c.commit, c.begun.get(term, 0)))
+        else:
+            c.send(to, Append(c.cluster, c.term, prev, term, entries, c.commit, c.begun.get(term, 0)))
+            if entries and (c.is_quorum_with(to) or c.is_changing):
+                self.exposed = max(self.exposed, prev + len(entries))
         p.inflight += 1
         p.sent_commit = min(c.commit, prev + len(entries))
         if p.state == REPLICATE:
             p.next += len(entries)
+
+    def _forbids_early_commit(self, to: int, last: Entry) -> bool:
+        """An early commit would bypass the leases of other followers, and makes this node's readers wait."""
+        c = self.core
+        holders = c.grants.holders
+        if len(holders) > (to in holders):
+            return True
+        has_readers = c.clock_ms < c.lease.until_ms
+        is_useless = c.config.durable or (has_readers and last.node_id != to and to not in holders)
+        return is_useless and c.reads.understands(to)
 
     # ---- snapshots ----
 

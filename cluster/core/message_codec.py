@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final, get_type_hints
 
 from exdbsql.cluster.core.configuration import Configuration, Member
-from exdbsql.cluster.core.entries import Append, AppendReply, Entry, Proposal, Propose
+from exdbsql.cluster.core.entries import Append, AppendReply, Entry, GuardedAppend, Proposal, Propose
 from exdbsql.cluster.core.lineage import LONGEST, Lineage
 from exdbsql.cluster.core.messages import MAX_MEMBERS, MESSAGE_KINDS, Message, Watermark
 from exdbsql.schema.errors import ProtocolError
@@ -18,6 +18,7 @@ from exdbsql.schema.errors import ProtocolError
 MAX_TEXT: Final = 4096
 _NUMBER_OF: Final = {cls: number for number, cls in enumerate(MESSAGE_KINDS)}
 _APPEND: Final = _NUMBER_OF[Append]
+_GUARDED_APPEND: Final = _NUMBER_OF[GuardedAppend]
 _APPEND_REPLY: Final = _NUMBER_OF[AppendReply]
 _PROPOSE: Final = _NUMBER_OF[Propose]
 
@@ -25,8 +26,8 @@ _PROPOSE: Final = _NUMBER_OF[Propose]
 def to_wire(m: Message) -> list[Any]:
     """The message as nested lists and tuples of int, bool, str and bytes."""
     if isinstance(m, Append):
-        entries = entries_to_wire(m.entries)
-        return [_APPEND, m.cluster, m.term, m.prev_index, m.prev_term, entries, m.commit, m.prev_leader]
+        kind, entries = _GUARDED_APPEND if isinstance(m, GuardedAppend) else _APPEND, entries_to_wire(m.entries)
+        return [kind, m.cluster, m.term, m.prev_index, m.prev_term, entries, m.commit, m.prev_leader]
     if isinstance(m, AppendReply):
         return [_APPEND_REPLY, m.cluster, m.term, m.incarnation, m.recovering, m.success, m.match, m.commit]
     if isinstance(m, Propose):
@@ -73,7 +74,7 @@ def _of_a_commit(wire: list[Any]) -> Append | AppendReply | Propose | None:
     if not wire or type(wire[0]) is not int:
         return None
     kind: int = wire[0]
-    if kind == _APPEND and len(wire) == 8:
+    if kind in (_APPEND, _GUARDED_APPEND) and len(wire) == 8:
         return _append(wire)
     if kind == _APPEND_REPLY and len(wire) == 8:
         return _append_reply(wire)
@@ -81,11 +82,15 @@ def _of_a_commit(wire: list[Any]) -> Append | AppendReply | Propose | None:
 
 
 def _append(wire: list[Any]) -> Append | None:
-    _, cluster, term, index, prev_term, entries, commit, leader = wire
+    kind, cluster, term, index, prev_term, entries, commit, leader = wire
     are_numbers = type(cluster) is type(term) is type(index) is type(prev_term) is type(commit) is type(leader) is int
     if not are_numbers or not isinstance(entries, list):
         return None
-    m = Append(cluster, term, index, prev_term, tuple([_entry(item) for item in entries]), commit, leader)
+    checked = tuple([_entry(item) for item in entries])
+    if kind == _APPEND:
+        m = Append(cluster, term, index, prev_term, checked, commit, leader)
+    else:
+        m = GuardedAppend(cluster, term, index, prev_term, checked, commit, leader)
     return m if m.cluster >= 0 and m.term | m.prev_index | m.prev_term | m.commit | m.prev_leader >= 0 else None
 
 

@@ -13,7 +13,7 @@ Messages that carry log entries are in :mod:`.entries`.
 from typing import Final, NamedTuple
 
 from exdbsql.cluster.core.configuration import Configuration, Member
-from exdbsql.cluster.core.entries import Append, AppendReply, Propose
+from exdbsql.cluster.core.entries import Append, AppendReply, GuardedAppend, Propose
 from exdbsql.cluster.core.lineage import Lineage
 
 MAX_NUMBER: Final = 2**60
@@ -221,6 +221,47 @@ class KnownQuorum(NamedTuple):
     members: tuple[Member, ...]
 
 
+class ReadRequest(NamedTuple):
+    """R12: asks the leader for the index that a read must wait for. This and the next three need feature level 2."""
+
+    cluster: int
+    term: int
+    incarnation: int
+    number: int
+    lease_from_ms: int
+    """The start of the requested lease on the sender's clock, or -1 for none."""
+
+
+class ReadReply(NamedTuple):
+    """Answers the ReadRequest with this incarnation and number, and all earlier ones."""
+
+    cluster: int
+    term: int
+    incarnation: int
+    number: int
+    log_index: int
+    lease_from_ms: int
+    """As in the request if a lease is granted, otherwise -1."""
+    configuration_index: int
+    """The log index of the configuration for which the lease holds."""
+
+
+class LeaderCheck(NamedTuple):
+    """Asks a member whether it is still in the leader's term."""
+
+    cluster: int
+    term: int
+    round: int
+    backs_lease: bool
+    """A reply promises to complete no election while a lease may last."""
+
+
+class LeaderCheckReply(NamedTuple):
+    cluster: int
+    term: int
+    round: int
+
+
 Message = (
     Hello
     | Ask
@@ -246,6 +287,10 @@ Message = (
     | FoundReply
     | Watermarks
     | KnownQuorum
+    | ReadRequest
+    | ReadReply
+    | LeaderCheck
+    | LeaderCheckReply
 )
 
 MESSAGE_KINDS: tuple[type[Message], ...] = (
@@ -273,6 +318,11 @@ MESSAGE_KINDS: tuple[type[Message], ...] = (
     FoundReply,
     Watermarks,
     KnownQuorum,
+    ReadRequest,
+    ReadReply,
+    LeaderCheck,
+    LeaderCheckReply,
+    GuardedAppend,
 )
 """The place in this list is the kind's number on the wire; new kinds go to the end."""
 

@@ -6,6 +6,7 @@ These modules implement the rules of docs/safety-rules.md:
 - R6, diskless recovery: (a) recovery.py, (b) and (b') ballot.py and elections.py, (c) leader.py, (d) watermarks.py
 - R7, joint membership change: membership.py and quorum.py
 - R8, single bootstrap: bootstrap.py
+- R12, current reads: read_index.py and leases.py
 
 persistence.py handles a durable node's saved state.
 
@@ -20,7 +21,7 @@ Phases of a node::
        └──────> asking ──> recovering ──> normal ──> left | stopped
                   ^ a marker, no log                 halted (R5): from any phase with a log
 
-There are no leases, no reads that bypass the log (a read mark is an entry), and no flow control across leaders.
+There is no flow control across leaders.
 """
 
 import random
@@ -33,9 +34,10 @@ from exdbsql.cluster.core import messages as msg
 from exdbsql.cluster.core.bootstrap import Bootstrap
 from exdbsql.cluster.core.configuration import EMPTY, Configuration, Member
 from exdbsql.cluster.core.elections import Elections
-from exdbsql.cluster.core.entries import CONFIG, RECOVERY, Append, AppendReply, Entry
+from exdbsql.cluster.core.entries import CONFIG, RECOVERY, Append, AppendReply, Entry, GuardedAppend
 from exdbsql.cluster.core.follower import Follower
 from exdbsql.cluster.core.leader import Leader
+from exdbsql.cluster.core.leases import Grants, Lease, Promise
 from exdbsql.cluster.core.lineage import Lineage
 from exdbsql.cluster.core.log import Log
 from exdbsql.cluster.core.membership import Membership
@@ -59,6 +61,7 @@ from exdbsql.cluster.core.phases import (
     WAITING,
 )
 from exdbsql.cluster.core.quorum import QuorumRule
+from exdbsql.cluster.core.read_index import Reads, ReadService
 from exdbsql.cluster.core.ready import (
     Diverged,
     Event,
@@ -79,7 +82,7 @@ from exdbsql.schema.errors import ClusterStoppedError
 LATEST: Final = 8
 """Entries that are never compacted away, however large: a follower that is just behind them would need a snapshot."""
 
-_FRESH: Final = frozenset({msg.PreVote, msg.VoteRequest, msg.ConfirmRequest, Append, msg.Heartbeat})
+_FRESH: Final = frozenset({msg.PreVote, msg.VoteRequest, msg.ConfirmRequest, Append, GuardedAppend, msg.Heartbeat})
 """What a node that has agreed to found takes part in."""
 
 _WHILE_ASKING: Final = frozenset({msg.Answer, msg.KnownQuorum, msg.Watermarks, msg.JoinRefused})
@@ -109,6 +112,8 @@ class Core:
         self.rule = QuorumRule(config.node_id, config.quorum_callback)
         self.random = random.Random(config.seed)
         self.now = 0
+        self.clock_ms = -1
+        """The host's time at the last tick. Unlike `now`, it includes stalls."""
         self.deadline = 0
         self._last_tick: int | None = None
 
@@ -170,6 +175,11 @@ class Core:
         self.membership = Membership(self)
         self.persistence = Persistence(self)
         self.rollback = RollbackDetector(self)
+        self.reads = Reads(self)
+        self.read_service = ReadService(self)
+        self.lease = Lease(self)
+        self.grants = Grants(self)
+        self.promise = Promise(self)
         self._handlers = self._handlers_by_kind()
         self._begin()
 
@@ -190,6 +200,7 @@ class Core:
             msg.Confirmation: self.elections.on_confirmation,
             msg.TimeoutNow: self.elections.on_timeout_now,
             Append: self.following.on_append,
+            GuardedAppend: self.following.on_append,
             msg.Heartbeat: self.following.on_heartbeat,
             msg.SnapshotChunk: self.following.on_snapshot_chunk,
             AppendReply: self.leading.on_append_reply,
@@ -198,6 +209,10 @@ class Core:
             msg.Join: self.membership.on_join,
             msg.JoinRefused: self.membership.on_join_refused,
             msg.Leave: self.membership.on_leave,
+            msg.ReadRequest: self.read_service.on_request,
+            msg.ReadReply: self.reads.on_reply,
+            msg.LeaderCheck: self.read_service.on_check,
+            msg.LeaderCheckReply: self.read_service.on_check_reply,
         }
 
     def _begin(self) -> None:
@@ -214,6 +229,8 @@ class Core:
             self.recovery.start()
         else:
             self.refresh()
+        if self.cluster:
+            self.promise.renew()
 
     # ---- what happens ----
 
@@ -221,12 +238,15 @@ class Core:
         """Advance the clock by at most a third of the election timeout, so that a stalled host causes no election."""
         if self._last_tick is not None:
             self.now += max(0, min(now_ms - self._last_tick, self.config.election_ms // 3))
-        self._last_tick = now_ms
+        self._last_tick = self.clock_ms = now_ms
         if self.phase in ENDED:
             return
         self.bootstrap.tick()
         self.recovery.tick()
         self.membership.tick()
+        self.promise.tick()
+        self.lease.tick()
+        self.reads.tick()
         if self._is_leaderless() and not self._missed_a_leader:
             self._missed_a_leader = True  # from now on others count by what they say of themselves
             self.refresh_presence()
@@ -286,10 +306,16 @@ class Core:
 
     def flush(self) -> None:
         """Advance the commit index and send the appends accumulated in this turn."""
+        if self.reads.is_busy:
+            self.reads.flush()
         if self.role == LEADER:
             self.leading.flush()
         else:
             self.following.flush()
+
+    def read_index(self) -> int:
+        """An index that covers all that any node has applied, if this node holds a lease or is a confirmed leader."""
+        return max(self.commit, self.leading.exposed) if self.role == LEADER else self.log.last_index
 
     def own_list(self) -> set[int]:
         """Ids of the list that this node was started with, itself included."""
@@ -368,7 +394,11 @@ class Core:
 
     def set_leader(self, leader: int | None) -> None:
         if leader != self.leader:
+            self.lease.drop()
             self.leader = leader
+            self.reads.start_over()
+            self.read_service.start_over()
+            self.grants.start_over()
             self.leaderless_since = self.now
             self._missed_a_leader = False
             if leader is not None:
@@ -543,6 +573,7 @@ class Core:
         if self.phase in (ASKING, RECOVERING) and self.adopted.place > newest.place or not newest.members:
             newest = self.adopted
         if newest is not self.configuration:
+            self.lease.drop()
             self.configuration = newest
             self.known.update({m.node_id: m for m in newest.members if m.addr or m.node_id not in self.known})
             self.known[self.id] = self.me

@@ -24,6 +24,7 @@ class ReplicaConfig:
         heartbeat_ms: between heartbeats of a leader.
         election_ms: a follower that hears nothing for election_ms to 2 × election_ms stands for election.
         retry_ms: between repeated questions (hello, ask, join, unanswered proposals).
+        lease_ms: the duration of a read lease (R12), the same on all nodes; 0 for no leases.
         max_append_entries, max_append_bytes: bounds of one Append message.
         max_inflight: Append messages on the way to one node before it has answered.
         compact_entries, compact_bytes: the log keeps at most about so much of what is applied.
@@ -51,6 +52,7 @@ class ReplicaConfig:
     heartbeat_ms: int = 50
     election_ms: int = 300
     retry_ms: int = 200
+    lease_ms: int = 0
     max_append_entries: int = 2000
     max_append_bytes: int = 1 << 20
     max_inflight: int = 64

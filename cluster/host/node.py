@@ -31,6 +31,7 @@ from exdbsql.cluster.host.operator_calls import OperatorCalls
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.cluster.host.proposal_timeout import GRACE_S
 from exdbsql.cluster.host.proposals import TAKEN_OFF, leaving_error
+from exdbsql.cluster.host.read_calls import ReadCalls
 from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.host.tracing import TRACING
 from exdbsql.cluster.information import ClusterInfo, ClusterState, MemberInfo, NodeInfo, QuorumReport
@@ -87,6 +88,7 @@ class ClusterNode:
         node_id: its id.
         exchange: scatter and gather.
         locks: the cluster-wide locks.
+        reads: current reads.
         operator: what an operator may tell the cluster.
 
     Raises:
@@ -132,6 +134,7 @@ class ClusterNode:
         self._attachment = Attachment(self._listener, self._machine, self._runtimes, first_state)
         self.exchange = ExchangeCalls(self._listener, self.wait_applied_everywhere)
         self.locks = LockCalls(self._listener, self.require_quorum, self._runtimes.weak_locks)
+        self.reads = ReadCalls(self._listener)
         self.operator = OperatorCalls(self._listener)
         self._trace_if_told()
 
@@ -305,10 +308,10 @@ class ClusterNode:
             NoQuorumError: that cannot be known now.
         """
 
-        def propose(request: Request) -> None:
-            self._runtime.ask(self._runtime.replica.submit_read_mark, request.settle)
+        def confirm(request: Request) -> None:
+            self._runtime.ready_loop.reads.confirm(request.settle)
 
-        self._ask("a linearizable read", propose, timeout)
+        self._ask("a linearizable read", confirm, timeout)
 
     def wait_applied_everywhere(self, timeout: float | None = None) -> None:
         """Wait until all active nodes have applied what this node has by now; one that is lost is not waited for."""

@@ -26,6 +26,7 @@ from exdbsql.cluster.core.entries import Append
 from exdbsql.cluster.core.message_codec import to_wire
 from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.host.apply_wait import ApplyWait
+from exdbsql.cluster.host.current_reads import CurrentReads
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.host.window import Window
 from exdbsql.cluster.locks.client import LockClient
@@ -81,6 +82,7 @@ class ReadyLoop:
 
     Attributes:
         window: gathers commands.
+        reads: the reads that wait until the node is current.
         is_far: whether the network takes most of the time that a commit takes.
         io_lock, polled, request_queue, wakeups: the listener's; others, which nobody uses, before the node's
             incarnation has begun.
@@ -103,6 +105,7 @@ class ReadyLoop:
         self.replica = replica
         self.proposals = proposals
         self.window = Window(window, self.submit_all, self._later)
+        self.reads = CurrentReads(replica, proposals, self.schedule_run)
         self.request_queue, self.wakeups = RequestQueue(), WakeupQueue()
         self.io_lock, self.polled = IoLock(), PolledConnections()
         self.transport: TcpTransport | None = None
@@ -261,6 +264,8 @@ class ReadyLoop:
         if ready.outcomes:
             self._settle(ready.outcomes)
         self._apply_wait.advance()
+        if self.replica.core.reads.finished:
+            self.reads.advance()
         if self.lock_client is not None and self.lock_client.awaits_position:
             self.lock_client.advance()
         if ready.events:

@@ -18,9 +18,10 @@ from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.message_codec import from_wire
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
-from exdbsql.cluster.features import MemberLevels
+from exdbsql.cluster.features import CURRENT_READS, MemberLevels
 from exdbsql.cluster.host.admission import Admission
 from exdbsql.cluster.host.apply_wait import ApplyWait
+from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
 from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.exchange_worker import ExchangeWorker
 from exdbsql.cluster.host.first_level import FirstLevel
@@ -179,6 +180,7 @@ class Runtime:
         self.window = self.ready_loop.window
         levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
         self.levels = MemberLevels(self.node_id, levels_file)
+        self.replica.core.reads.understands = self._understands_reads
         self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
         self.progress = MemberProgress(self.node_id, self.send_control)
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
@@ -210,10 +212,14 @@ class Runtime:
             seed=secrets.randbits(63),
             members=members,
             marker=marker,
+            lease_ms=LEASE_MS,
             lazy=True,
             debug=debug,
             quorum_callback=None if callback is None else partial(callbacks.decide, callback),
         )
+
+    def _understands_reads(self, node_id: int) -> bool:
+        return self.replica.feature_level >= CURRENT_READS or self.levels.known.get(node_id, 0) >= CURRENT_READS
 
     def _look_for_former_cluster(self, members: Iterable[Member]) -> None:
         """Ask after the cluster that this node has left where it was, too: the list of the configuration may be from
@@ -292,6 +298,7 @@ class Runtime:
             )
             self.coordinator.close(leaves=self.departure.detached)
             self.apply_wait.close()
+            ready_loop.reads.fail_all(ClusterStoppedError("this node's cluster runtime stopped during a read"))
             self.peer_calls.close()
             self.locks.close()
             await self._transport.close()
@@ -390,7 +397,7 @@ class Runtime:
             return
         loop = asyncio.get_running_loop()
         loop.call_later(TICK_S, self._tick)
-        self.replica.tick(int(loop.time() * 1000))
+        self.replica.tick(int(clock_s() * 1000))
         self._ticks += 1
         self.ready_loop.wakeups.notify()
         self.ready_loop.request_queue.expecting = False
@@ -420,6 +427,7 @@ class Runtime:
 
     def _refresh(self) -> None:
         self.locks.follow()
+        self.ready_loop.reads.look()
         status = self.replica.status()
         if status.ready and (awaited := self._first_level.awaited(status)):
             status = replace(status, ready=False, waiting_for=awaited)

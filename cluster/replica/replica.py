@@ -150,6 +150,8 @@ class Replica:
                 self._apply_committed()
             if not self._is_last_turn():  # then more is applied than was ever saved
                 core.compact()
+        if core.reads.is_busy:
+            core.reads.advance()
         if core.rollback.is_due and self._own.may_propose:
             core.rollback.advance()
         if self.config.debug:
@@ -236,8 +238,13 @@ class Replica:
         return self._submit(MEETING, activation_of(level))
 
     def submit_read_mark(self) -> int:
-        """Outcome None once this node has applied everything that was committed at this call: a linearizable read."""
+        """Outcome None once this node has applied everything that was committed at this call. It costs an entry."""
         return self._submit(READ_MARK, b"")
+
+    def begin_read(self, token: object, now_ms: int | None = None) -> None:
+        """The same without an entry: after a later `ready()`, `core.reads.finished` has the token (R12)."""
+        self._dirty = True
+        self.core.reads.begin(token, now_ms)
 
     def _submit(self, kind: int, data: bytes) -> int:
         if self.core.phase in ENDED or self._detached:
@@ -286,6 +293,7 @@ class Replica:
         running until the event Left, or as long as it likes."""
         self._dirty = True
         self._detached = True
+        self.core.lease.drop()
         self.core.membership.leave()
 
     @property

@@ -107,7 +107,7 @@ _HONOURED: Final = {
     "idle_in_transaction_session_timeout": _DURATION,
     "lock_timeout": _DURATION,
     LOG_DURATION: privileged(integer("-1", -1, unit="ms")),
-    "read_consistency": enum("local", "local", "linearizable"),
+    "read_consistency": enum("local", "local", "current", "linearizable"),
     "row_locks": enum("optimistic", "optimistic", "wait"),
     "search_path": text('"$user", public', _search_path),
     "sequence_allocation": enum("blocks", "blocks", "ordered"),

@@ -1,11 +1,10 @@
 """Decides whether a node's copy of the roles is recent enough for a login.
 
-1. The superuser exists everywhere, so its login never waits.
+1. The superuser exists everywhere, so its login does not wait for the node to synchronise.
 2. Any other name needs a node that has synchronised with its cluster since it started. Before that, the node has no
    roles, or those of an older state on its disk.
-3. While the superuser is the only role, a trusted client's name means the superuser. The node first asks its cluster,
-   because it may not have applied the first CREATE ROLE yet. Without a prompt answer it uses the roles that it has,
-   because local reads and LOCAL tables need no quorum.
+3. A synchronised node first catches up, because another node may just have changed a role or created a database. Without
+   a prompt answer it uses the roles that it has, because local reads and LOCAL tables need no quorum.
 4. A detached node does not wait for its cluster, and uses the roles that it has.
 """
 
@@ -29,12 +28,12 @@ def has_roles(database: Database, user: str | None) -> bool:
     return replication.has_synchronised or replication.is_detached
 
 
-def needs_refresh(database: Database, user: str | None) -> bool:
-    """Whether to call `refresh_roles` before a trusted client logs in as `user`."""
+def needs_refresh(database: Database) -> bool:
+    """Whether to call `refresh_roles` before a login. This function does not block."""
     replication = database.replication
-    if replication is None or replication.is_detached or not user or user == SUPERUSER:
+    if replication is None or replication.is_detached or not replication.has_synchronised:
         return False
-    return len(database.dictionary.access.roles) == 1
+    return bool(replication.node.status().has_quorum and not replication.node.reads.is_cut_off)
 
 
 def refresh_roles(database: Database, timeout_s: float = REFRESH_TIMEOUT_S) -> None:

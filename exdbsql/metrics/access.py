@@ -14,7 +14,7 @@ from exdbsql.database import login_roles
 from exdbsql.database.database import Database
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError
-from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
 
 _CHALLENGE: Final = {"WWW-Authenticate": 'Basic realm="exdbsql", charset="UTF-8"'}
@@ -75,7 +75,7 @@ class AccessRules:
         if not login_roles.has_roles(database, user):
             error = login_roles.roles_unavailable()
             raise web.HTTPServiceUnavailable(text=f"{error.message}\n{error.hint}\n")
-        if self._authenticator.trusts(peer) and login_roles.needs_refresh(database, user):
+        if user and user != SUPERUSER and login_roles.needs_refresh(database):
             login_roles.refresh_roles(database)
 
     def _check_cleartext(self, peer: Peer) -> None:

@@ -16,6 +16,7 @@ from exdbsql.commands.control import parse_control
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.definition_use import uses_definitions
 from exdbsql.commands.resolution import resolved_statement
 from exdbsql.common.binary_values import decode_text
 from exdbsql.common.interface import DISCONNECTED, IDLE
@@ -55,7 +56,7 @@ from exdbsql.session.session import Session
 
 Request = deque[Message]
 
-_RUN, _SEND_ROWS, _SEND_RECORDS, _CANCEL, _OPEN_BLOCK = range(5)
+_RUN, _SEND_ROWS, _SEND_RECORDS, _CANCEL, _OPEN_BLOCK, _CATCH_UP = range(6)
 _SYNC: Final = (SYNC,)
 _RUNS_STATEMENT: Final = frozenset({EXECUTE, _RUN})
 _CACHED: Final = 128
@@ -118,7 +119,10 @@ class MessageHandler:
         """
         if self._is_skipping or self._copy_in is not None:
             return "pool"
-        self._request = request
+        is_new, self._request = request is not self._request, request
+        if is_new and self.session.consistency.catches_up and self._must_catch_up(request):
+            request.appendleft((_CATCH_UP,))
+            return "loop"
         while request:
             message = request[0]
             kind = message[0]
@@ -143,6 +147,29 @@ class MessageHandler:
                 request.appendleft(message)
                 return "pool"
         return "loop"
+
+    def _must_catch_up(self, request: Request) -> bool:
+        """Whether Parse, Bind or Describe would use definitions before the node is known to be current."""
+        consistency = self.session.consistency
+        consistency.is_ahead = consistency.is_current_by_lease()
+        if consistency.is_ahead:
+            return False
+        has_parsed = False
+        for kind, *fields in request:
+            if kind == PARSE:
+                has_parsed = True
+                if uses_definitions(fields[1].decode(self.encoding, "replace")):
+                    return True
+            elif kind == BIND or (kind == DESCRIBE and not fields[0]):
+                named = self.session.prepared.get(fields[1].decode(self.encoding, "replace"))
+                statement = named if fields[1] else None if has_parsed else self._unnamed
+                if statement is not None and uses_definitions(statement.text):
+                    return True
+        return False
+
+    def _catch_up(self, message: Message) -> None:
+        self.session.consistency.catch_up()
+        self.session.consistency.is_ahead = True
 
     def _is_quick(self, message: Message) -> bool:
         kind = message[0]
@@ -188,6 +215,8 @@ class MessageHandler:
                         raise ProtocolError(f"unexpected message type 0x{kind:02X} during COPY from stdin")
                 elif not self._is_skipping or kind in (SYNC, frontend.TERMINATE):
                     _STEPS[kind](self, message)
+                    if kind == _CATCH_UP:
+                        break  # the connection submits the rest again, and its executor is chosen then
             except Exception as problem:  # noqa: BLE001 - an internal error must not end the connection
                 self._fail(problem)
                 if kind in (QUERY, frontend.FUNCTION_CALL) or (kind == SYNC and isinstance(problem, Error)):
@@ -547,6 +576,8 @@ class MessageHandler:
         if not isinstance(copy, Copy) or copy.file is not None:
             return False
         session.block.check_not_failed()
+        if session.consistency.catches_up:
+            session.consistency.before_planning(text)
         copy = resolved_statement(copy, text, session.names)
         assert isinstance(copy, Copy)
         copy = copy.with_default_encoding(self.encoding)
@@ -620,6 +651,7 @@ _STEPS: Final[dict[int, Callable[[MessageHandler, Message], None]]] = {
     frontend.COPY_DONE: MessageHandler._copy_message,
     frontend.COPY_FAIL: MessageHandler._copy_message,
     _CANCEL: MessageHandler._cancel,
+    _CATCH_UP: MessageHandler._catch_up,
     _OPEN_BLOCK: MessageHandler._open_block,
     _RUN: MessageHandler._run,
     _SEND_ROWS: MessageHandler._send_rows,

@@ -15,6 +15,7 @@ EXTENSION_PREFIX: Final = "_pq_."
 
 CLIENT_DEFAULTS: Final = {
     "default_transaction_isolation": READ_COMMITTED,
+    "read_consistency": "current",
     "row_locks": "wait",
     "sequence_allocation": "ordered",
 }

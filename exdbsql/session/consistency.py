@@ -2,8 +2,10 @@
 
 read_consistency
 - ``local`` (default): a transaction reads this node's latest state, which may lag behind other nodes.
-- ``linearizable``: the node applies all committed transactions before it takes a snapshot. This needs a quorum and one
-  log round trip. A multi-statement transaction always does so, because its statements share the snapshot.
+- ``current``: before a statement resolves a name, the node applies all that any node has applied (R12). A read lease
+  usually makes this a comparison. A node that is cut off continues with its own state.
+- ``linearizable``: the same without leases. A node that is cut off refuses a snapshot for replicated tables. A snapshot
+  that several statements share counts as such.
 
 synchronous_commit
 - ``quorum`` (default): a commit returns when it is decided and applied on this node.
@@ -17,15 +19,19 @@ meet both guarantees without communication.
 
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.commands.definition_use import uses_definitions
 from exdbsql.commands.settings import Settings
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.txn.transaction import READ_COMMITTED, Transaction
+from exdbsql.schema.errors import Error
 from exdbsql.schema.model.table import TableKind
+from exdbsql.session.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.transaction_block import TransactionBlock
 
 if TYPE_CHECKING:
     from exdbsql.session.owner import SessionOwner
-    from exdbsql.session.transaction_block import TransactionBlock
 
 NAMES: Final = ("read_consistency", "synchronous_commit")
 
@@ -34,39 +40,99 @@ class Consistency:
     """The read and commit guarantees of one session.
 
     Attributes:
-        linearizable: reads see everything that was committed anywhere before they began.
+        catches_up: statements wait until the node is current.
+        linearizable: they do not rely on a lease, and fail if the node is cut off.
+        is_ahead: the protocol has already caught up for the next statement, after that had arrived.
         everywhere: a commit waits for all active nodes.
         sync: a commit waits for the disk.
     """
 
-    __slots__ = ("_database", "everywhere", "linearizable", "sync")
+    __slots__ = (
+        "_block",
+        "_database",
+        "_guard",
+        "_is_current",
+        "catches_up",
+        "everywhere",
+        "is_ahead",
+        "linearizable",
+        "sync",
+    )
 
-    def __init__(self, database: "SessionOwner") -> None:
-        self._database = database
-        self.linearizable = self.everywhere = False
+    def __init__(self, database: "SessionOwner", block: TransactionBlock, guard: ConcurrencyGuard) -> None:
+        self._database, self._block, self._guard = database, block, guard
+        self.catches_up = self.linearizable = self.is_ahead = self.everywhere = False
+        self._is_current = False
+        """Whether the node has caught up for the running statement, which has not taken its snapshot yet."""
         self.sync = True
 
     def refresh(self, settings: Settings) -> None:
-        """The settings have changed."""
+        """Apply changed settings."""
         in_cluster = self._database.replication is not None
+        self.catches_up = in_cluster and settings.get("read_consistency") != "local"
         self.linearizable = in_cluster and settings.get("read_consistency") == "linearizable"
         self.everywhere = in_cluster and settings.get("synchronous_commit") == "all"
         self.sync = settings.get("synchronous_commit") != "off"
+        self.is_ahead = self._is_current = False
 
-    def before_statement(self, block: "TransactionBlock", *, uses_replicated: bool) -> None:
-        """A statement is about to run, and may take a snapshot.
+    def before_planning(self, sql: str) -> None:
+        """Catch up for a statement, unless it uses neither definitions nor rows. Requires `catches_up`."""
+        if self.is_ahead:
+            self.is_ahead = False
+        elif not self.is_current_by_lease() and uses_definitions(sql):
+            self.catch_up()
 
-        A snapshot that later statements share is for whatever these use.
+    def is_current_by_lease(self) -> bool:
+        """Whether a statement may begin without catching up. Requires `catches_up`."""
+        replication = self._database.replication
+        assert replication is not None
+        self._is_current = not self.linearizable and replication.node.reads.is_current()
+        return self._is_current
+
+    def catch_up(self) -> None:
+        """Wait until the node is current or cut off. A cancellation or `statement_timeout` fails the transaction.
+
+        A node that has never had its cluster's rows does not wait here. Its statements wait after planning, if at all.
+        """
+        if not (self._database.is_joining or self._block.failed or self._is_cut_off()):
+            self._is_current = self._guard.run_guarded(lambda *_: self._wait(), None, None) is None
+
+    def before_snapshot(self, *, uses_replicated: bool) -> None:
+        """Catch up for a snapshot if `before_planning` has not, as for a repeated attempt.
 
         Raises:
-            NoQuorumError: what others have committed cannot be known now.
+            NoQuorumError: the session is linearizable, and the node is cut off.
         """
-        replication = self._database.replication
-        if not self.linearizable or replication is None:
+        block, replication = self._block, self._database.replication
+        if self._is_current:
+            self._is_current = False
+            return
+        if not self.catches_up or replication is None:
             return
         is_its_own = block.autocommitting or block.modes.isolation == READ_COMMITTED
-        if uses_replicated if is_its_own else block.transaction is None:
-            replication.read_mark()
+        if not (uses_replicated if is_its_own else block.transaction is None):
+            return
+        if self.linearizable:
+            replication.wait_member()
+            error = self._wait()
+            if error is not None:
+                raise error
+        elif not (self._database.is_joining or replication.node.reads.is_current() or self._is_cut_off()):
+            self._wait()
+
+    def _is_cut_off(self) -> bool:
+        replication = self._database.replication
+        return replication is not None and bool(replication.node.reads.is_cut_off)
+
+    def _wait(self) -> Error | None:
+        """Wait until the node is current. Return the reason if it cannot be."""
+        replication = self._database.replication
+        if replication is None or replication.is_detached:
+            return None
+        call: Call = replication.node.reads.begin(by_lease=not self.linearizable)
+        if not call.done:
+            self._block.locks.wait_for(call)
+        return call.result if isinstance(call.result, Error) else None
 
     def after_query(self) -> None:
         """A statement has changed no rows, under autocommit: what it has taken of sequences is not given again after a crash.

@@ -70,12 +70,18 @@ class Forecast:
         Raises:
             Error: what planning it finds.
         """
+        if self._consistency.catches_up and not self._is_planned(sql):
+            self._consistency.before_planning(sql)
         planned = self._plans.current(sql, parameters)
         return isinstance(planned, PlannedStatement) and (planned.writes_replicated or not planned.writes)
 
+    def _is_planned(self, sql: str) -> bool:
+        planned = self._plans.planned.get(sql)
+        return planned is not None and planned.dictionary is self._plans.catalog.dictionary
+
     def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether running this text surely ends soon, and waits for nothing at all."""
-        may_wait = self._block.autocommitting or self._consistency.linearizable or self._block.locks.may_wait
+        may_wait = self._block.autocommitting or self._consistency.catches_up or self._block.locks.may_wait
         return not may_wait and self._block.modes.isolation != READ_COMMITTED and self.is_short(sql, parameters)
 
     @property

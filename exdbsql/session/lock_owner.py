@@ -274,6 +274,18 @@ class LockOwner:
             raise call.result
         return call.result
 
+    def wait_for(self, call: Call) -> None:
+        """Wait for something other than a lock, until the statement is cancelled or times out."""
+        running, thread = self._running, self._running.thread
+        self.begin_statement()
+        if thread > 0:
+            running.shield()  # other fibers use the thread meanwhile
+        with blocking():
+            while not call.wait(POLL_S):
+                self._check_cancelled()
+        if thread > 0:
+            running.thread = thread
+
     def _check_cancelled(self) -> None:
         if self.ended_by is not None:
             raise self.ended_by

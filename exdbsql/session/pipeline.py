@@ -1,8 +1,8 @@
 """The pipeline through which every statement of a session runs.
 
-    plan -> privileges -> table locks -> snapshot -> run -> row locks -> log -> commit
+    catch up -> plan -> privileges -> table locks -> snapshot -> run -> row locks -> log -> commit
 
-`SessionPlans` takes the first two steps, once for each plan. The isolation level, the lock mode and a cluster select
+`SessionPlans` checks privileges once for each plan. The isolation level, the lock mode and a cluster select
 the others (`TransactionModes`). *Run* has two forms. A repeated short statement first tries a function that has the
 selected row steps compiled in. If that gives up, the general form runs, which can be cancelled and reports all errors.
 
@@ -70,6 +70,8 @@ class Pipeline:
         planned = plans.planned.get(sql)
         if running.thread or in_callbacks:
             self._guard.check_may_start()
+        if self._consistency.catches_up and sql not in self._controls:
+            self._consistency.before_planning(sql)
         if planned is None or planned.dictionary is not plans.catalog.dictionary:
             if sql in self._controls and not parameters:
                 return self._controls[sql](sql)
@@ -157,7 +159,7 @@ class Pipeline:
         elif modes.waits:
             locks.lock_weakly(planned.table_locks)
         if self._in_cluster:
-            self._consistency.before_statement(block, uses_replicated=planned.uses_replicated)
+            self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
         if transaction is not None and transaction.snapshot != self._engine.head[0] and transaction.log is not None:
             follow(block)
         if planned.dictionary is not self._plans.catalog.dictionary:
@@ -357,6 +359,8 @@ class Pipeline:
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
         self.last_query, self._timer.started, block = sql, perf_counter(), self._block
+        if self._consistency.catches_up:
+            self._consistency.before_planning(sql)
         planned = self._plans.current(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
@@ -413,7 +417,7 @@ class Pipeline:
             NoQuorumError: a linearizable read of `replicated` tables is not possible now.
         """
         block = self._block
-        self._consistency.before_statement(block, uses_replicated=replicated)
+        self._consistency.before_snapshot(uses_replicated=replicated)
         if block.enter().log is not None:
             follow(block)
         self._plans.follow_ddl()

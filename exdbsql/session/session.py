@@ -66,7 +66,7 @@ class Session:
         self.may_use_files = True
         self.copying: CopyIn | None = None
         self.prepared: dict[str, Prepare] = {}
-        self.engine, self.settings, self.consistency = database.engine, Settings(), Consistency(database)
+        self.engine, self.settings = database.engine, Settings()
         self._database, self._running, self._cluster = database, Cancellation(), NodeCalls(database, self)
         self.notices: list[Notice] = []
         in_cluster = database.replication is not None
@@ -78,6 +78,7 @@ class Session:
         self.block: TransactionBlock = block
         block.early = None if database.replication is None else database.replication.log.early
         guard = self._guard = ConcurrencyGuard(block, self._running, in_cluster=in_cluster)
+        self.consistency = Consistency(database, block, guard)
         plans = self.plans = SessionPlans(database, self.settings, block, guard, self.notice)
         timer = self.timer = StatementTimer(self, database.statistics)
         committer = Committer(self.settings, block, locks, guard, timer, self.consistency)
@@ -337,6 +338,8 @@ class Session:
 
     def _begin_copy(self, kind: Callable[["Session", Copy], T], sql: str) -> T:
         self.pipeline.last_query, self.timer.started = sql, perf_counter()
+        if self.consistency.catches_up:
+            self.consistency.before_planning(sql)
         statement = self.plans.prepare(sql)
         if not isinstance(statement, Copy) or statement.file is not None:
             raise InterfaceError("a stream requires COPY ... FROM STDIN or COPY ... TO STDOUT")

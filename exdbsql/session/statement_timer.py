@@ -66,7 +66,7 @@ class StatementTimer:
         threshold = self._session.settings.get(LOG_DURATION)
         self._log_s = inf if threshold == "-1" else milliseconds(threshold) / 1000
         self._slow_s = SLOW_S if self._log_s == inf else self._log_s
-        may_wait = self._session.consistency.linearizable
+        may_wait = self._session.consistency.catches_up
         self.untimed_above = CREDIT if self._is_served or may_wait or not self._log_s else 0
 
     def note_wait(self) -> None:

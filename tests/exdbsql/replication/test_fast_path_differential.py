@@ -10,6 +10,7 @@ from typing import Any, Final
 import pytest
 
 from exdbsql.api import load_dictionary
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
@@ -79,7 +80,7 @@ MISCHIEF: Final = ("quorum", "lose_command", "lose_answer", "interrupt", "skip_o
 class Node(ModelNode):
     """A node that can leave and come back, and take over the state of another."""
 
-    is_detached = False
+    is_detached = is_cut_off = False
 
     def detach(self) -> None:
         self.is_detached = True
@@ -96,8 +97,18 @@ class Node(ModelNode):
         if source is not None:
             self.replication.log.restore(source.replication.log.snapshot())
 
-    def read_mark(self) -> None:
-        self.require_quorum()
+    @property
+    def reads(self) -> "Node":
+        return self
+
+    def begin(self, *, by_lease: bool) -> Call:
+        call = Call()
+        try:
+            self.require_quorum()
+        except Error as error:
+            call.settle(error)
+        call.settle(None)
+        return call
 
     def wait_applied_everywhere(self) -> None:
         self.require_quorum()

@@ -65,7 +65,7 @@ class Faults:
         node = rng.choice(victims)
         if rng.random() < 0.4:
             node.doom = rng.randrange(4)
-            node.replica.tick(world.now)
+            node.replica.tick(world.clock(node))
             world.turn(node)
         world.crash(node)
         world.at(rng.choice((5, 100, 700)), lambda: world.start(node))

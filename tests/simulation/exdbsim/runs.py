@@ -19,7 +19,7 @@ from exdbsim.explorer import Wanderings
 from exdbsim.lock_world import LockWorld
 from exdbsim.long_snapshots import Cramped, Paced
 from exdbsim.machine import Machine, Model
-from exdbsim.reads import Reads
+from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.world import Breaker, World
@@ -56,6 +56,8 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "disks": lambda seed, trace: World(seed, trace=trace, disks=True),
     "engine-disks": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine, disks=True),
     "reads": lambda seed, trace: Reads(seed, trace=trace),
+    "leases": lambda seed, trace: Leases(seed, trace=trace),
+    "wildclocks": lambda seed, trace: WildClocks(seed, trace=trace),
     "regrets": lambda seed, trace: Regrets(seed, trace=trace),
     "cramped": lambda seed, trace: Cramped(seed, trace=trace),
     "paced": lambda seed, trace: Paced(seed, trace=trace),

@@ -284,9 +284,13 @@ class World:
             if other is not node:
                 self.at(self.rng.randrange(1, 60), lambda o=other: self.relink(node, o))
 
+    def clock(self, node: SimNode) -> int:
+        """The time as this node sees it."""
+        return self.now
+
     def tick(self, node: SimNode, incarnation: int) -> None:
         if node.up and node.incarnation == incarnation:
-            node.replica.tick(self.now)
+            node.replica.tick(self.clock(node))
             self.turn(node)
             self.at(self.rng.randrange(40, 60), lambda: self.tick(node, incarnation))
 

@@ -1,0 +1,184 @@
+"""Read leases: a node that holds one serves current reads without a message (R12).
+
+1. A lease comes with a ReadReply (read_index.py). It runs from before the request was sent, on the holder's clock. It
+   starts once the reply's index is applied, and ends early if the holder's leader or configuration changes.
+2. While the grant lasts, the leader commits only entries that the holder has acknowledged. The holder's log thus has
+   every entry that any node has applied.
+3. The leader, and the members that confirmed it for the lease, promise to complete no election until the lease has ended.
+
+Grants and promises run from the tick after they were made, and last an eighth longer than the lease. This tolerates
+clocks whose rates differ by 12%. A node asks for leases only while its readers use them.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.cluster.core.messages import MAX_NUMBER, ReadReply
+from exdbsql.cluster.core.phases import LEADER, NORMAL
+from exdbsql.cluster.core.progress import REPLICATE
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.core.raft import Core
+
+IDLE_LEASES: Final = 5
+"""A node renews its lease until it has had no reader for so many lease durations."""
+
+BARRED_LEASES: Final = 10
+"""A follower that has delayed commits until its grant expired gets no lease for so many lease durations."""
+
+_UNTIL_NEXT_TICK: Final = MAX_NUMBER
+"""The end of a grant or promise whose time has not begun to run."""
+
+
+def outlasting_ms(lease_ms: int) -> int:
+    """The duration of a grant or a promise."""
+    return lease_ms + lease_ms // 8
+
+
+class Lease:
+    """This node's lease. Any thread may call `is_valid`, `is_current` and `leads`."""
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self.until_ms = -1
+        self._offer: tuple[int, int] | None = None
+        """The index and the end of a lease that starts when the index is applied."""
+        self._was_used = False
+        self._wanted_until_ms = self._renew_at_ms = -1
+
+    def is_valid(self, now_ms: int) -> bool:
+        """Whether the lease holds. The call also keeps the node asking for leases."""
+        self._was_used = True
+        return now_ms < self.until_ms
+
+    def is_current(self, now_ms: int) -> bool:
+        """Whether this node has certainly applied all that any node had applied at `now_ms`."""
+        index = self.core.read_index()  # first: a lease that starts later covers an index of an earlier role
+        return self.is_valid(now_ms) and index <= self.core.applied
+
+    def leads(self, now_ms: int) -> bool:
+        """Whether this node leads, has applied the entries of earlier terms, and certainly has no successor."""
+        return self.is_valid(now_ms) and self.core.role == LEADER
+
+    def drop(self) -> None:
+        """End the lease now."""
+        self.until_ms, self._offer = -1, None
+
+    def request_ms(self) -> int:
+        """The start of the lease that a request of this turn asks for, or -1 if it asks for none."""
+        c = self.core
+        is_wanted = self._was_used or c.clock_ms < self._wanted_until_ms
+        if not (is_wanted and c.config.lease_ms and c.phase == NORMAL) or c.membership.leaving:
+            return -1
+        self._renew_at_ms = c.clock_ms + c.config.lease_ms // 3
+        return c.clock_ms
+
+    def tick(self) -> None:
+        """Renew a lease that is in use."""
+        c = self.core
+        if self._was_used:
+            self._was_used, self._wanted_until_ms = False, c.clock_ms + IDLE_LEASES * c.config.lease_ms
+        if self._renew_at_ms <= c.clock_ms < self._wanted_until_ms:
+            c.reads.ask()
+
+    def accept(self, m: ReadReply) -> None:
+        """Take the lease that a reply of the present leader offers, if any."""
+        c = self.core
+        if m.lease_from_ms >= 0 and m.configuration_index == c.configuration.log_index and not c.membership.leaving:
+            self._offer = m.log_index, m.lease_from_ms + c.config.lease_ms
+
+    def advance(self) -> bool:
+        """Start an offered lease if its index is applied. Return whether an offer remains."""
+        if self._offer is not None and self._offer[0] <= self.core.applied:
+            self.until_ms, self._offer = max(self.until_ms, self._offer[1]), None
+        return self._offer is not None
+
+
+class Grants:
+    """The leases that this node has granted to its followers.
+
+    Attributes:
+        holders: the end of each grant, by node.
+    """
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self.holders: dict[int, int] = {}
+        self._barred_until_ms: dict[int, int] = {}
+        self._overdue = self._next_overdue = 0
+        """The last index of the log at the two latest samples. A follower that lacks the older one lags."""
+        self._sample_at_ms = 0
+
+    def start_over(self) -> None:
+        """The leader has changed. This node's promise still covers what it granted."""
+        self.holders.clear()
+        self._overdue = self._next_overdue = 0
+
+    def grant(self, node_id: int) -> bool:
+        """Grant a lease if possible. A quorum must have confirmed this leader for it."""
+        c = self.core
+        if c.is_changing or c.leading.handing_to is not None or node_id not in c.configuration.ids():
+            return False
+        if node_id == c.id:
+            return True
+        if not self._keeps_up(node_id) or not all(c.reads.understands(other) for other in c.leading.progress):
+            return False
+        self.holders[node_id] = _UNTIL_NEXT_TICK
+        c.promise.renew()
+        return True
+
+    def _keeps_up(self, node_id: int) -> bool:
+        c = self.core
+        p = c.leading.progress[node_id]
+        is_barred = c.clock_ms < self._barred_until_ms.get(node_id, -1)
+        return p.state == REPLICATE and p.match >= max(self._overdue, c.leading.term_start) and not is_barred
+
+    def limit(self, index: int) -> int:
+        """The highest index up to `index` that all holders have acknowledged."""
+        for node_id in self.holders:
+            p = self.core.leading.progress.get(node_id)
+            index = min(index, 0 if p is None else p.match)
+        return index
+
+    def tick(self) -> None:
+        """Start the time of new grants, and end the expired ones."""
+        c = self.core
+        if c.clock_ms >= self._sample_at_ms:
+            self._sample_at_ms = c.clock_ms + c.config.lease_ms // 4
+            self._overdue, self._next_overdue = self._next_overdue, c.log.last_index
+        for node_id, until_ms in list(self.holders.items()):
+            if until_ms == _UNTIL_NEXT_TICK:
+                self.holders[node_id] = c.clock_ms + outlasting_ms(c.config.lease_ms)
+            elif c.clock_ms >= until_ms:
+                del self.holders[node_id]
+                p = c.leading.progress.get(node_id)
+                if p is not None and p.match <= c.commit < self._overdue:
+                    self._barred_until_ms[node_id] = c.clock_ms + BARRED_LEASES * c.config.lease_ms
+
+
+class Promise:
+    """This node's promise to complete no election while a lease that it has backed may last."""
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self._until_ms = -1
+
+    @property
+    def holds(self) -> bool:
+        """Whether the node must neither confirm a vote nor become leader."""
+        return self._until_ms >= 0
+
+    def renew(self) -> None:
+        """Cover a lease that began before now. A restarted member calls this for the promises that it has forgotten."""
+        if self.core.config.lease_ms:
+            self._until_ms = _UNTIL_NEXT_TICK
+
+    def tick(self) -> None:
+        """Start the time of a new promise, or end an expired one."""
+        c = self.core
+        if self._until_ms == _UNTIL_NEXT_TICK:
+            self._until_ms = c.clock_ms + outlasting_ms(c.config.lease_ms)
+        elif 0 <= self._until_ms <= c.clock_ms:
+            self._until_ms = -1
+            c.elections.resume()
