@@ -1,4 +1,4 @@
-"""Development settings. GUESTBOOK_NODES lists the SQL addresses; the default matches `exdbsql init`."""
+"""Development settings. GUESTBOOK_NODES lists SQL addresses or a load balancer; the default matches `exdbsql init`."""
 
 import os
 
@@ -14,8 +14,7 @@ DATABASES = {
         "PORT": ",".join(node.rpartition(":")[2] for node in _nodes),
         "OPTIONS": {
             "connect_timeout": 2,
-            # After a failover, reads must include the commits that another node acknowledged.
-            "options": "-c read_consistency=linearizable",
+            "target_session_attrs": "read-write",  # skips a node without a quorum
         },
     }
 }

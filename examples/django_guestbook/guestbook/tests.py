@@ -10,6 +10,8 @@ class EntryTests(TransactionTestCase):
     def test_a_repeated_request_stores_one_entry(self):
         self.assertEqual([self.client.put("/entries/a", "Hello").status_code for _ in range(2)], [201, 200])
         self.assertEqual(self.client.get("/").json(), {"a": "Hello"})
+        self.assertEqual(self.client.get("/entries/a").json(), {"a": "Hello"})
+        self.assertEqual(self.client.get("/entries/b").status_code, 404)
 
     def test_a_long_text_is_rejected(self):
         self.assertContains(self.client.put("/entries/a", "x" * 501), "at most 500", status_code=400)

@@ -7,6 +7,6 @@ from guestbook import views
 
 urlpatterns = [
     path("", views.list_entries),
-    re_path(r"^entries/(?P<slug>[-a-z0-9]{1,50})$", views.put_entry),
+    re_path(r"^entries/(?P<slug>[-a-z0-9]{1,50})$", views.one_entry),
     path("admin/", admin.site.urls),
 ]

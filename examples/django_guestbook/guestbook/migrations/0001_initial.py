@@ -11,7 +11,7 @@ class Migration(migrations.Migration):
             fields=[
                 ("slug", models.SlugField(primary_key=True, serialize=False)),
                 ("text", models.CharField(max_length=500)),
-                ("created", models.DateTimeField(auto_now_add=True)),
+                ("created", models.DateTimeField(auto_now_add=True, db_index=True)),
             ],
             options={"verbose_name_plural": "entries"},
         ),

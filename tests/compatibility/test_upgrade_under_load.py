@@ -1,0 +1,220 @@
+"""A rolling upgrade from the latest release, while psycopg and the native driver write, read on other nodes and run DDL."""
+
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+from functools import partial
+from itertools import count
+
+import psycopg
+import pytest
+import released
+
+import exdbsql
+from exdbsql.cluster.features import VERSION
+from waiting import eventually
+
+NODES = range(3)
+SCHEMA = """
+CREATE TABLE tally (client text PRIMARY KEY, events integer NOT NULL);
+CREATE TABLE event (id bigserial PRIMARY KEY, client text REFERENCES tally, number integer, UNIQUE (client, number));
+"""
+PATIENCE_S = 120
+TRANSIENT = ("08", "40", "57P")
+"""The SQLSTATEs of a lost connection, a conflict and a node that is stopping or starting."""
+
+
+def with_psycopg(cluster, node):
+    return psycopg.connect(f"postgresql://exdb@{cluster.address(node)}/exdb", autocommit=True)
+
+
+def with_native_driver(cluster, node):
+    return cluster.connect(node)
+
+
+def value(connection, sql):
+    row = connection.execute(sql).fetchone()
+    return row and row[0]
+
+
+def is_upgraded(connection):
+    return value(connection, "SELECT exdb_status() ->> 'version'") == VERSION
+
+
+class Client:
+    """Keeps a connection to each node, and repeats idempotent work on the next one after a transient error."""
+
+    def __init__(self, cluster, connect):
+        self.cluster, self.connect, self.connections = cluster, connect, {}
+
+    def run(self, node, work):
+        deadline = time.monotonic() + PATIENCE_S
+        while True:
+            node %= 3
+            try:
+                return work(self.connections.get(node) or self.open(node))
+            except (psycopg.OperationalError, exdbsql.Error) as error:
+                if not (error.sqlstate or "08").startswith(TRANSIENT) or time.monotonic() > deadline:
+                    raise
+                if node in self.connections:
+                    self.connections.pop(node).close()
+                node += 1
+
+    def open(self, node):
+        """On an upgraded node, PostgreSQL's clients need no setting to read the commits of other nodes."""
+        connection = self.connections[node] = self.connect(self.cluster, node)
+        if not is_upgraded(connection):
+            connection.execute("SET read_consistency = linearizable")
+        elif self.connect is with_native_driver:
+            connection.execute("SET read_consistency = current")
+        return connection
+
+    def close(self):
+        for connection in self.connections.values():
+            connection.close()
+
+
+def find_event(name, number, connection):
+    return value(connection, f"SELECT id FROM event WHERE client = '{name}' AND number = {number}")
+
+
+def add_event(name, number, connection):
+    connection.execute("BEGIN")
+    key = find_event(name, number, connection)
+    if key is None:
+        connection.execute(f"UPDATE tally SET events = events + 1 WHERE client = '{name}'")
+        insert = f"INSERT INTO event (client, number) VALUES ('{name}', {number}) ON CONFLICT DO NOTHING RETURNING id"
+        key = value(connection, insert)
+    if key is None:  # an earlier attempt has committed meanwhile
+        connection.execute("ROLLBACK")
+        return add_event(name, number, connection)
+    connection.execute("COMMIT")
+    return key
+
+
+def write_and_read(client, name, keys, stop):
+    with closing(client):
+        client.run(0, lambda connection: connection.execute(f"INSERT INTO tally VALUES ('{name}', 0)"))
+        for number in count():
+            keys.append(client.run(number, partial(add_event, name, number)))
+            assert client.run(number + 1, partial(find_event, name, number)) == keys[-1]
+            if stop.wait(0.005):
+                return
+
+
+@contextmanager
+def load(cluster, visits):
+    """Yield the acknowledged keys by client, and a function that waits for more commits of each."""
+    drivers = {"psycopg 1": with_psycopg, "psycopg 2": with_psycopg, "native": with_native_driver}
+    keys, stop = {name: [] for name in drivers}, threading.Event()
+
+    def wait_for_commits():
+        goals = {name: len(keys[name]) + visits for name in keys}
+
+        def have_committed():
+            for writer in writers:
+                assert not writer.done(), writer.result()
+            return all(len(keys[name]) >= goal for name, goal in goals.items())
+
+        eventually(have_committed, "commits of all clients", PATIENCE_S)
+
+    with ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write_and_read, Client(cluster, drivers[n]), n, keys[n], stop) for n in drivers]
+        try:
+            yield keys, wait_for_commits
+        finally:
+            stop.set()
+        for writer in writers:
+            writer.result()
+
+
+def migrate(cluster, step):
+    """Alter the busy table, and create another one. Each statement runs on the next node."""
+    statements = [
+        f"ALTER TABLE event ADD COLUMN c{step} integer NOT NULL DEFAULT {step}",
+        f"CREATE INDEX by_c{step} ON event (c{step}, number)",
+        f"BEGIN; CREATE TABLE step{step} (id serial PRIMARY KEY, node integer); INSERT INTO step{step} DEFAULT VALUES; COMMIT",
+        *(f"INSERT INTO step{step} (node) VALUES ({node})" for node in NODES),
+    ]
+    with closing(Client(cluster, with_psycopg)) as client:
+        for node, sql in enumerate(statements, step):
+            client.run(node, lambda connection, sql=sql: connection.execute(sql))
+            if (node + 1) % 3 not in cluster.upgraded:  # the release plans before it catches up
+                client.run(node, lambda connection: connection.execute("SET synchronous_commit = all"))
+                client.run(node, lambda connection: connection.execute("UPDATE tally SET events = 0 WHERE client = ''"))
+
+
+def leads(cluster, node):
+    with cluster.connect(node) as connection:
+        return dict(connection.execute("SHOW CLUSTER").fetchall())["role"] == "leader"
+
+
+def check_nodes(cluster, keys, old_rows, steps):
+    expected = sorted((key, name, number) for name in keys for number, key in enumerate(keys[name]))
+    digests = set()
+    for node in NODES:
+        with with_psycopg(cluster, node) as connection:
+            rows = connection.execute("SELECT id, client, number FROM event WHERE client <> '' ORDER BY id").fetchall()
+            assert rows == expected
+            tally = connection.execute("SELECT * FROM tally WHERE client <> ''").fetchall()
+            assert dict(tally) == {name: len(keys[name]) for name in keys}
+            for step in range(steps):
+                assert value(connection, f"SELECT count(*) FROM event WHERE c{step} = {step}") == len(rows) + old_rows
+                assert value(connection, f"SELECT count(*) FROM step{step}") == 4
+            digests.add(value(connection, "SELECT table_digest('event')"))
+    assert len(digests) == 1
+
+
+def check_ordered_keys(cluster):
+    """Also for the sequences of which the release had given blocks to the nodes."""
+    with closing(Client(cluster, with_psycopg)) as client:
+        for table in ("event", "step0", "step4"):
+            last = client.run(0, partial(value, sql=f"SELECT max(id) FROM {table}"))
+            insert = partial(value, sql=f"INSERT INTO {table} DEFAULT VALUES RETURNING id")
+            keys = [client.run(node, insert) for node in range(6)]
+            assert last < keys[0]
+            assert keys == list(range(keys[0], keys[0] + 6))
+
+
+@pytest.mark.parametrize(
+    ("is_disk", "choose", "old_rows", "visits"),
+    [
+        pytest.param(False, max, 1000, 6, marks=pytest.mark.slow, id="memory"),
+        pytest.param(True, min, 1000, 6, marks=pytest.mark.slow, id="disk"),
+        *(
+            pytest.param(is_disk, choose, 100_000, 200, marks=pytest.mark.soak, id=f"long-{medium}-{order}")
+            for is_disk, medium in ((False, "memory"), (True, "disk"))
+            for choose, order in ((max, "leader-first"), (min, "leader-last"))
+        ),
+    ],
+)
+@pytest.mark.timeout(900)
+def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_rows, visits):
+    with released.running(tmp_path, SCHEMA, is_disk=is_disk, commit=released.LEVEL_1_COMMIT) as cluster:
+        with cluster.connect_consistent(0) as connection:
+            connection.execute("INSERT INTO tally VALUES ('', 0)")
+            connection.execute(f"INSERT INTO event (client, number) SELECT '', generate_series(1, {old_rows})")
+        with load(cluster, visits) as (keys, wait_for_commits):
+            wait_for_commits()
+            migrate(cluster, 0)
+            while remaining := set(NODES) - cluster.upgraded:
+                node = choose(remaining, key=partial(leads, cluster))
+                assert cluster.terminate(node) == 0, cluster.log(node)
+                wait_for_commits()
+                cluster.upgraded |= {node}
+                cluster.start(node)
+                cluster.wait_ready(node)
+                wait_for_commits()
+                migrate(cluster, len(cluster.upgraded))
+                wait_for_commits()
+            migrate(cluster, 4)
+            wait_for_commits()
+        check_nodes(cluster, keys, old_rows, 5)
+        assert cluster.status(0)["cluster"]["feature_level"] == 2
+        if is_disk:  # the logs now have entries of both versions
+            for node in NODES:
+                cluster.kill(node)
+            cluster.start_all()
+            check_nodes(cluster, keys, old_rows, 5)
+        check_ordered_keys(cluster)
