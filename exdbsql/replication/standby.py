@@ -15,4 +15,4 @@ def is_standby(replication: Replication) -> bool:
         replication.node.require_quorum()
     except ClusterError:
         return True
-    return False
+    return bool(replication.node.reads.is_cut_off)  # silent members still count towards the quorum

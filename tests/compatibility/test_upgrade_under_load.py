@@ -43,7 +43,10 @@ def is_upgraded(connection):
 
 
 class Client:
-    """Keeps a connection to each node, and repeats idempotent work on the next one after a transient error."""
+    """Keeps a connection to each node, and repeats idempotent work on the next one after a transient error.
+
+    Once the upgrade is over, only the native driver's optimistic transactions may need a retry.
+    """
 
     def __init__(self, cluster, connect):
         self.cluster, self.connect, self.connections = cluster, connect, {}
@@ -55,7 +58,8 @@ class Client:
             try:
                 return work(self.connections.get(node) or self.open(node))
             except (psycopg.OperationalError, exdbsql.Error) as error:
-                if not (error.sqlstate or "08").startswith(TRANSIENT) or time.monotonic() > deadline:
+                is_transient = (error.sqlstate or "08").startswith(TRANSIENT) and not self.cluster.is_settled
+                if not (is_transient or isinstance(error, exdbsql.ConflictError)) or time.monotonic() > deadline:
                     raise
                 if node in self.connections:
                     self.connections.pop(node).close()
@@ -134,7 +138,7 @@ def migrate(cluster, step):
     statements = [
         f"ALTER TABLE event ADD COLUMN c{step} integer NOT NULL DEFAULT {step}",
         f"CREATE INDEX by_c{step} ON event (c{step}, number)",
-        f"BEGIN; CREATE TABLE step{step} (id serial PRIMARY KEY, node integer); INSERT INTO step{step} DEFAULT VALUES; COMMIT",
+        f"BEGIN; CREATE TABLE step{step} (id serial PRIMARY KEY, node integer); INSERT INTO step{step} (node) VALUES (9); COMMIT",
         *(f"INSERT INTO step{step} (node) VALUES ({node})" for node in NODES),
     ]
     with closing(Client(cluster, with_psycopg)) as client:
@@ -160,8 +164,9 @@ def check_nodes(cluster, keys, old_rows, steps):
             tally = connection.execute("SELECT * FROM tally WHERE client <> ''").fetchall()
             assert dict(tally) == {name: len(keys[name]) for name in keys}
             for step in range(steps):
-                assert value(connection, f"SELECT count(*) FROM event WHERE c{step} = {step}") == len(rows) + old_rows
-                assert value(connection, f"SELECT count(*) FROM step{step}") == 4
+                matching = value(connection, f"SELECT count(client) FROM event WHERE c{step} = {step}")
+                assert matching == len(rows) + old_rows
+                assert value(connection, f"SELECT count(node) FROM step{step}") == 4
             digests.add(value(connection, "SELECT table_digest('event')"))
     assert len(digests) == 1
 
@@ -192,6 +197,7 @@ def check_ordered_keys(cluster):
 @pytest.mark.timeout(900)
 def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_rows, visits):
     with released.running(tmp_path, SCHEMA, is_disk=is_disk, commit=released.LEVEL_1_COMMIT) as cluster:
+        cluster.is_settled = False
         with cluster.connect_consistent(0) as connection:
             connection.execute("INSERT INTO tally VALUES ('', 0)")
             connection.execute(f"INSERT INTO event (client, number) SELECT '', generate_series(1, {old_rows})")
@@ -208,13 +214,15 @@ def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_ro
                 wait_for_commits()
                 migrate(cluster, len(cluster.upgraded))
                 wait_for_commits()
+            cluster.is_settled = True
             migrate(cluster, 4)
             wait_for_commits()
         check_nodes(cluster, keys, old_rows, 5)
         assert cluster.status(0)["cluster"]["feature_level"] == 2
+        check_ordered_keys(cluster)
         if is_disk:  # the logs now have entries of both versions
             for node in NODES:
                 cluster.kill(node)
             cluster.start_all()
             check_nodes(cluster, keys, old_rows, 5)
-        check_ordered_keys(cluster)
+            check_ordered_keys(cluster)

@@ -124,3 +124,21 @@ def test_a_stalled_follower_keeps_its_advisory_locks(cluster):
         cluster.processes[follower].send_signal(signal.SIGCONT)
         assert not value(other, "SELECT pg_try_advisory_lock(1)")
         assert value(holder, "SELECT pg_advisory_unlock(1)")
+
+
+@pytest.mark.slow
+def test_a_node_among_silent_ones_ends_its_holders_and_is_a_standby_until_they_return(cluster):
+    with connect(cluster, 0) as holder, connect(cluster, 0) as observer:
+        holder.execute("SELECT pg_advisory_lock(1)")
+        cluster.pause(1)
+        cluster.pause(2)
+        try:
+            eventually(lambda: value(observer, "SELECT pg_is_in_recovery()"))
+            with pytest.raises(psycopg.errors.AdminShutdown, match="lost an advisory lock"):
+                holder.execute("SELECT 1")
+            assert shows_standby(observer)
+        finally:
+            for node in (1, 2):
+                cluster.processes[node].send_signal(signal.SIGCONT)
+        eventually(lambda: not value(observer, "SELECT pg_is_in_recovery()"))
+        assert value(observer, "SELECT pg_try_advisory_lock(1)")
