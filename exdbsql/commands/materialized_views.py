@@ -66,7 +66,7 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
     types = (column.type and column.type.represented_as for column in columns)
     parts = ", ".join(f"{quote_name(name)} {kind}" for name, kind in zip(names, types, strict=True))
-    resolved = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
+    resolved, _ = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
     (made,) = parse_ddl(resolved, session.dictionary.types)
     assert isinstance(made, CreateView)
     return f"CREATE MATERIALIZED VIEW {quote_name(session.names.new(statement.name))} ({parts}) AS {made.view.query}"

@@ -492,8 +492,10 @@ def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = N
 
 
 def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
-    sql = resolved_ddl(sql, Names(dictionary, path))
-    sql = with_iso_dates(sql, dictionary)
+    resolved, statement = resolved_ddl(sql, Names(dictionary, path))
+    sql = with_iso_dates(resolved, dictionary)
+    if statement is not None and sql == resolved:
+        return DdlText(sql, statement)
     statements: Sequence[DdlStatement] = parse_ddl(sql, dictionary.types)
     if len(statements) != 1:
         raise ProgrammingError(

@@ -5,9 +5,9 @@ written, so that order stays wherever it is valid.
 """
 
 from collections.abc import Callable
-from dataclasses import replace
 
 from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model.ddl_statements import AlterTable

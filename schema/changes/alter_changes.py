@@ -6,12 +6,12 @@ be changed.
 """
 
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
 from exdbsql.schema.changes.action_order import in_valid_order

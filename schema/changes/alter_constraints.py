@@ -1,9 +1,9 @@
 """Applies ADD CONSTRAINT ... USING INDEX and ALTER CONSTRAINT to a table."""
 
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.errors import ProgrammingError

@@ -1,10 +1,10 @@
 """Applies ADD, SET and DROP IDENTITY to a dictionary."""
 
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.changes.alter_rules import column_of
 from exdbsql.schema.changes.table_changes import release_sequences, with_own_sequence

@@ -1,10 +1,10 @@
 """Renames a table, a column or a constraint, and updates the references to it."""
 
 from collections.abc import Iterable
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name
 from exdbsql.schema.changes.alter_rules import column_of, require_missing_column
 from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments

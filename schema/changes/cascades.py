@@ -1,8 +1,8 @@
 """Drops the columns, defaults, constraints, indexes and views that depend on a dropped type or sequence."""
 
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.alter_changes import drop_column, with_table
 from exdbsql.schema.changes.table_changes import release_sequences, views_reading
 from exdbsql.schema.changes.type_rules import indexes_with_type, tables_with_type, views_with_type

@@ -1,9 +1,9 @@
 """Moves comments when their objects are renamed."""
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.model.table import CommentKey
 

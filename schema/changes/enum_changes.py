@@ -1,10 +1,10 @@
 """Applies ALTER TYPE and ALTER DOMAIN to a dictionary."""
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean, quote_text
 from exdbsql.schema.changes.comment_moves import renamed_comments
 from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, type_missing, type_names

@@ -1,10 +1,10 @@
 """Validates a foreign key against its table and the referenced table. The SQLSTATEs are PostgreSQL's."""
 
 from collections.abc import Iterable
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import ForeignKey, IndexDef, Table

@@ -5,10 +5,10 @@ that the dependency rules of views protect its query.
 """
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.alter_changes import alter_table, with_table
 from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.changes.table_changes import create_table, drop_tables

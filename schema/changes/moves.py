@@ -1,9 +1,9 @@
 """Moves objects to another schema or database, and updates every reference to their stored names."""
 
 from collections.abc import Mapping
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import sibling_name, split_name
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
 from exdbsql.schema.model.entry_wire import key_to_wire

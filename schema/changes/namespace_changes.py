@@ -1,10 +1,10 @@
 """Applies the statements on schemas and databases, and SET SCHEMA. Each function checks its own privileges."""
 
 from collections.abc import Callable, Collection, Mapping
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
     SEPARATOR,

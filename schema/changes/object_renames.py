@@ -1,9 +1,9 @@
 """Renames an index, a sequence or a view, and updates the references to it."""
 
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.changes.alter_renames import rename_constraint
 from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments

@@ -5,10 +5,10 @@ change of owner takes effect in log order.
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl

@@ -1,11 +1,11 @@
 """Applies GRANT, REVOKE, default privileges and changes of owner, with the rules of PostgreSQL 15."""
 
 from collections.abc import Sequence
-from dataclasses import replace
 from itertools import product
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name, stored_schema

@@ -1,10 +1,10 @@
 """Applies statements on roles and membership, with the rules of PostgreSQL 15."""
 
-from dataclasses import replace
 from itertools import product
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, SUPERUSER, Acl, Grant, ObjectKey, Role, denied

@@ -1,11 +1,11 @@
 """Applies CREATE TABLE and DROP TABLE to a dictionary."""
 
 from collections.abc import Collection, Container
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import combined_name, did_you_mean, quote_name, quote_text
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys

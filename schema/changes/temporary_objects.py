@@ -1,9 +1,9 @@
 """Combines a session's temporary definitions with the permanent ones, at the cost of the temporary ones."""
 
 from collections.abc import Iterator
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import EMPTY_MAP
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, CreateTable, DdlStatement

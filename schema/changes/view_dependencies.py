@@ -4,11 +4,12 @@ Only the binder knows what the names in a query refer to, so the query layer reg
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.queries import mentioned_names

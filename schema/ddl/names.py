@@ -62,6 +62,6 @@ def read_if_not_exists(reader: TokenReader) -> bool:
 def _accept_if(reader: TokenReader, *expected: str) -> bool:
     """Consumes IF before one of these words, or before one that is probably meant to be: ``if`` is a name elsewhere."""
     following = reader.peek(1)
-    if following is None or following.kind is not TokenKind.WORD:
+    if not reader.next_is("if") or following is None or following.kind is not TokenKind.WORD:
         return False
     return did_you_mean(following.value, expected) is not None and reader.accept("if")

@@ -12,6 +12,7 @@ from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, b
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.references import Reference, expression_references, query_references, replaced
 from exdbsql.schema.model.search_path import STORED_PATH, Names, missing_schema
 from exdbsql.schema.sqlstate import DUPLICATE_DATABASE, INVALID_TABLE_DEFINITION, UNDEFINED_OBJECT
@@ -41,7 +42,7 @@ class ResolvingReader(TokenReader):
                 self._created[parts] = self._new(parts)
             if parts[:-1] == (TEMPORARY_SCHEMA,):
                 return super().object_name(parts, start, end)
-            if len(parts) == 2 and not self._is_lenient and parts[0] not in (*self._names.schemas, *SYSTEM_SCHEMAS):
+            if len(parts) == 2 and not self._is_lenient and not self._names.has_schema(parts[0]):
                 raise missing_schema(parts[0])
             resolve = self._names.type if self._names_types else self._names.relation
             stored = self._created.get(parts) or resolve(parts)
@@ -95,25 +96,28 @@ class ResolvingReader(TokenReader):
             self.replacements[reference.start, reference.end] = reference.spelled(quote_name(stored))
 
 
-def resolved_ddl(text: str, names: Names) -> str:
-    """One DDL statement with stored names. The errors are those of the parser."""
+def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
+    """The text of one DDL statement with stored names, and the statement if it need not be parsed again.
+
+    The errors are those of the parser.
+    """
     statements = list(split_tokens(tokenize(text)))
     if len(statements) != 1:
-        return text
+        return text, None
     (tokens,) = statements
     if (short := _with_short_names(text, tokens)) != text:
         return resolved_ddl(short, names)
     if (explicit := _with_schema_owner(text, tokens, names.path.user)) != text:
         return resolved_ddl(explicit, names)
     reader = ResolvingReader(text, tokens, names)
-    read_ddl(reader)
+    statement = read_ddl(reader)
     reader.expect_end()
     references = list(expression_references(tokens)) if reader.kind != "database" else []
     if reader.kind == "view" and tokens[0].is_word("create"):
         references += query_references(text[: tokens[-1].end], next(one.end for one in tokens if one.is_word("as")))
     for reference in references:
         reader.resolve(reference)
-    return replaced(text, reader.replacements)
+    return replaced(text, reader.replacements), None if reader.replacements else statement
 
 
 def _with_short_names(text: str, tokens: Sequence[Token]) -> str:

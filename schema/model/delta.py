@@ -6,9 +6,10 @@ sequences and roles get the next free IDs of the later dictionary, as if the sta
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dependencies import user_type
@@ -37,6 +38,7 @@ class Delta:
         ids: the IDs that the origin gave to tables and sequences, including those that it dropped again.
         role_ids: the same for roles.
         versions: by how much the version grows, at least 1.
+        origin: the dictionaries before and after it, in the process that made it.
     """
 
     writes: tuple[Write, ...]
@@ -44,6 +46,7 @@ class Delta:
     ids: range
     role_ids: range
     versions: int
+    origin: tuple[Dictionary, Dictionary] | None = field(default=None, compare=False, repr=False)
 
 
 class Applied(NamedTuple):
@@ -76,6 +79,7 @@ def delta_between(
         range(before.next_table_id, after.next_table_id),
         range(before.access.next_role_id, after.access.next_role_id),
         max(after.version - before.version, 1),
+        (before, after),
     )
 
 
@@ -90,10 +94,15 @@ def apply_deltas(dictionary: Dictionary, deltas: Iterable[Delta]) -> list[Applie
     ids: dict[int, int] = {}
     role_ids: dict[int, int] = {}
     for delta in deltas:
-        delta.preconditions.check(dictionary, ids, role_ids)
+        result = delta.origin[1] if delta.origin is not None and delta.origin[0] is dictionary else None
+        if result is None:
+            delta.preconditions.check(dictionary, ids, role_ids)
         ids = ids | {number: dictionary.next_table_id + i for i, number in enumerate(delta.ids)}
         role_ids |= {number: dictionary.access.next_role_id + i for i, number in enumerate(delta.role_ids)}
-        dictionary = _written(dictionary, delta, ids, role_ids)
+        if result is None:
+            dictionary = _written(dictionary, delta, ids, role_ids)
+        else:  # A copy, because plans that were made for the origin's private tables identify them by their dictionary.
+            dictionary = replace(result, version=dictionary.version + delta.versions)
         results.append(Applied(dictionary, ids))
     return results
 

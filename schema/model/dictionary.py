@@ -10,10 +10,11 @@ therefore costs in proportion to the objects that it touches, provided that it i
 
 import hashlib
 from collections.abc import Container, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap, persistent
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, without_prefixes
@@ -184,7 +185,8 @@ class Dictionary:
 
     def table_of_key(self, name: str) -> Table | None:
         """The table that has a PRIMARY KEY or UNIQUE constraint of this name, or None."""
-        return next(iter(self._tables_with(("key name", name))), None)
+        found = self.structure.entries.get(("key name", name))
+        return None if found is None else min((self.tables[key] for _, key in found), key=lambda table: table.id)
 
     def tables_with_constraint(self, name: str) -> list[Table]:
         """The tables that have a constraint of this name, by ID."""

@@ -4,10 +4,10 @@ A column of a domain has the base type and refers to the domain. The engine enfo
 them as rules of the table (`expanded`).
 """
 
-from dataclasses import replace
 from functools import lru_cache
 from typing import Final
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.model.expressions import with_renamed_column
 from exdbsql.schema.model.table import Check, Column, Table, TableKind

@@ -1,9 +1,11 @@
 """A uniform view of a dictionary: its entries, grouped in parts, and those that differ between two dictionaries."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
+from itertools import compress
+from operator import is_not
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap
 
 if TYPE_CHECKING:
@@ -58,9 +60,7 @@ def _edited(part: Part, values: Mapping[Any, Any]) -> Any:
 
 def changed_entries(before: tuple[Part, ...], after: tuple[Part, ...]) -> Iterator[tuple[str, Any, Any, Any]]:
     """The part, key, old value and new value of each entry that was added, removed or replaced by another object."""
-    for name, old, new in zip(PARTS, before, after, strict=True):
-        if old is new:
-            continue
+    for name, old, new in compress(zip(PARTS, before, after, strict=True), map(is_not, before, after)):
         if isinstance(old, frozenset) or isinstance(new, frozenset):
             keys = sorted(frozenset(old) ^ frozenset(new))
         else:

@@ -12,6 +12,7 @@ import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cache, partial
 from typing import Any, Final
 
 from exdbsql.schema.base.stored_names import without_prefixes
@@ -69,7 +70,7 @@ class Preconditions:
         """Raise ConflictError unless all hold. The mappings translate the IDs that earlier deltas gave out."""
         for term, (number, digest) in self.facts.items():
             numbers = role_ids if term[0] in ("role", "roles") else ids
-            if _fact(dictionary, term) != (numbers.get(number, number), digest):
+            if _fact(*_state(dictionary, term)) != (numbers.get(number, number), digest):
                 raise _conflict(f"It {'changed' if digest else 'created'} {_described(term)}.")
         for term, allowed in self.dependents.items():
             if not _dependents(dictionary, term) <= allowed:
@@ -100,12 +101,13 @@ def preconditions_of(
     needed: list[Term] = [(part, name) for name in relations for part in ("tables", "sequences")]
     dependents: dict[Term, frozenset[bytes]] = {}
     objects: list[ObjectKey] = []
+    states = cache(partial(_state, before))
     for part, key, old, new in changes:
         needed.append((part, *key_to_wire(part, key)))
         needed += _needs(after, part, key, old, new)
         objects += _guarded_objects(part, key, new)
         for term in dict.fromkeys(_provided(before, part, key, old, new)):
-            if (state := _state(before, term)) != _state(after, term):
+            if (state := states(term)) != _state(after, term):
                 needed.append(term)
                 if state != _NOTHING:
                     dependents[term] = _dependents(before, term)
@@ -114,7 +116,7 @@ def preconditions_of(
         for role in sorted(set(roles) - {SUPERUSER})
         for key in dict.fromkeys([*objects, ObjectKey("database", "")])
     }
-    return Preconditions({term: _fact(before, term) for term in dict.fromkeys(needed)}, dependents, rights)
+    return Preconditions({term: _fact(*states(term)) for term in dict.fromkeys(needed)}, dependents, rights)
 
 
 def _needs(after: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterator[Term]:
@@ -188,8 +190,7 @@ def _digest(data: Any) -> bytes:
     return b"" if data is None else hashlib.blake2b(json.dumps(data).encode(), digest_size=12).digest()
 
 
-def _fact(dictionary: Dictionary, term: Term) -> Fact:
-    number, data = _state(dictionary, term)
+def _fact(number: int, data: Any) -> Fact:
     return number, _digest(data)
 
 
@@ -234,11 +235,13 @@ def _state(dictionary: Dictionary, term: Term) -> tuple[int, Any]:
 
 
 def _named(dictionary: Dictionary, name: str) -> tuple[int, Any]:
-    numbered = dictionary.tables.get(name) or dictionary.sequences.get(name) or dictionary.table_of_key(name)
-    holders = [_entry_state(dictionary, part, name)[1] for part in ("indexes", "views", "types")]
-    if numbered is None and not any(holders):
+    d = dictionary
+    numbered = d.tables.get(name) or d.sequences.get(name) or d.table_of_key(name)
+    holders = {"indexes": d.indexes.get(name), "views": d.views.get(name), "types": d.types.get(name)}
+    if numbered is None and not any(holders.values()):
         return _NOTHING
-    return 0 if numbered is None else numbered.id, [dictionary.kind_of_relation(name), *holders]
+    packed = {part: value_to_wire(part, value) for part, value in holders.items() if value is not None}
+    return 0 if numbered is None else numbered.id, [numbered is not None and numbered.name == name, packed]
 
 
 def _table_state(dictionary: Dictionary, table: Table, word: str, names: list[str]) -> Any:

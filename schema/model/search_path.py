@@ -87,6 +87,10 @@ class Names:
         found = sorted(self.dictionary.schemas)
         return {bare_name(one): one for one in found if split_name(one)[0] == self.path.database}
 
+    def has_schema(self, name: str) -> bool:
+        """Whether the database has a schema of this name. System schemas count."""
+        return name in SYSTEM_SCHEMAS or stored_schema(self.path.database, name) in self.dictionary.schemas
+
     @cached_property
     def searched(self) -> tuple[str, ...]:
         """The schemas of the path that exist and that the role may use."""

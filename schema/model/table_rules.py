@@ -5,10 +5,10 @@ Each rule is a separate function, so the parser can report its error with a posi
 """
 
 from collections.abc import Collection, Container, Iterable, Mapping
-from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, combined_name, did_you_mean
 from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.errors import ProgrammingError

@@ -57,7 +57,12 @@ class TokenReader:
 
     def next_is(self, *words: str) -> bool:
         """Whether exactly these keywords come next, one after the other."""
-        return all((token := self.peek(i)) is not None and token.is_word(word) for i, word in enumerate(words))
+        tokens, position = self._tokens, self._next
+        for word in words:
+            if position >= len(tokens) or tokens[position].value != word or tokens[position].kind is not TokenKind.WORD:
+                return False
+            position += 1
+        return True
 
     def accept(self, *words: str) -> bool:
         """Consumes these keywords if they come next, and says whether they did."""

@@ -111,9 +111,9 @@ def test_stored_forms(db):
     assert dictionary_from_wire(codec.unpack(codec.pack(dictionary_to_wire(known)))) == known
     assert Dictionary().with_all(parse_ddl(known.to_sql())).digest() == known.digest()
     text = "CREATE VIEW public.w AS SELECT a::text, nextval('public.q') FROM public.only_main"
-    assert resolved_ddl(text, Names(known)) == text
+    assert resolved_ddl(text, Names(known))[0] == text
     for text in ("CREATE SCHEMA s", "CREATE DATABASE d", "DROP SCHEMA public", "DROP TABLE IF EXISTS s.t"):
-        assert new_feature(resolved_ddl(text, Names(known)), known)
+        assert new_feature(resolved_ddl(text, Names(known))[0], known)
 
 
 def test_a_start_up_schema_with_schemas():

@@ -86,7 +86,7 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
     """The default of a column, as INSERT assigns it."""
     column = expanded_column(table.columns[position])
     if column.identity is not None:
-        name = next(s.name for s in dictionary.sequences.values() if s.owned_by == (table.name, column.name))
+        name = next(s.name for s in dictionary.sequences_of(table.name) if s.owned_by == (table.name, column.name))
         argument = Const(TEXT, False, '"' + name.replace('"', '""') + '"')
         number = Call(BIGINT, False, "nextval", "txn.sequences.next({0}, identity=True)", (argument,))
         return number if column.type == BIGINT else convert(number, column.type)
@@ -152,8 +152,8 @@ def check_view(view: View, dictionary: Dictionary) -> list[str]:
     for name in names:
         if names.count(name) > 1:
             raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=DUPLICATE_COLUMN)
-    for key in dictionary.comments:
-        if key.kind == "COLUMN" and key.name == view.name and key.part not in names:
+    for key in sorted(dictionary.comments_on(view.name), key=lambda key: key.part):
+        if key.kind == "COLUMN" and key.part not in names:
             message = f'column "{key.part}" of relation "{view.name}" does not exist'
             raise ProgrammingError(message, sqlstate=UNDEFINED_COLUMN, detail="A comment refers to this column.")
     return names

@@ -187,8 +187,8 @@ def _bind(text: str, before: Dictionary) -> None:
     for statement in parse_ddl(text, before.types):
         for step, made in list(single_steps(before, statement)):
             check_definitions(before, made)
-            for name, view in made.views.items():
-                if before.views.get(name) != view:
+            for name in before.views.changed_keys(made.views):
+                if (view := made.views.get(name)) is not None and before.views.get(name) != view:
                     check_view(view, made)
             if isinstance(step, AlterTable) and isinstance(action := step.actions[0], SetType) and action.using:
                 parts = [(action.using, action.type)]
