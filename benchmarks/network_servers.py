@@ -41,7 +41,9 @@ def _write_certificates(folder: str) -> None:
 
 
 @contextmanager
-def exdbsql_nodes(count: int, disk: bool, tls: bool = False) -> Iterator[list[Connect]]:
+def exdbsql_nodes(
+    count: int, disk: bool, tls: bool = False, connect: Callable[[str], Any] = _connect
+) -> Iterator[list[Connect]]:
     """Processes of ``exdbsql serve`` with the default settings. With `tls`, clients use TLS and a password."""
     ports = [free_port() for _ in range(count)]
     members = ", ".join(f'{{ addr = "127.0.0.1:{free_port()}" }}' for _ in ports)
@@ -66,7 +68,7 @@ def exdbsql_nodes(count: int, disk: bool, tls: bool = False) -> Iterator[list[Co
             stack.enter_context(server)
             stack.callback(server.kill)
         until(lambda: [_connect(url).close() for url in urls], is_hopeless=server.poll)
-        yield [partial(_connect, url) for url in urls]
+        yield [partial(connect, url) for url in urls]
 
 
 @contextmanager

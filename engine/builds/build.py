@@ -91,6 +91,10 @@ class Build(ABC):
         self.done = min(self.done + rows, self.total)
         return True
 
+    def continues_as(self, fresh: "Build") -> bool:
+        """Arrange for the next pass to end with the result of `fresh`, which has the same recipe, or return False."""
+        return True
+
     def close(self) -> None:
         """Stop following the source."""
         self.steps = self._journal = None

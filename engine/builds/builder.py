@@ -11,7 +11,7 @@ the outcome never depends on a rehearsal (R2).
 The commit lock is acquired before the lock of a `Builds` object.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass
 from time import thread_time
@@ -42,7 +42,6 @@ class AbandonedError(Exception):
 class _Kept:
     """A build that a later builder can find. It is not intact after an error or an interrupt."""
 
-    source: Source
     recipe: object
     build: Build
     subject: str
@@ -69,34 +68,53 @@ class Builds:
 
     Attributes:
         is_closed: whether rehearsals must stop.
-        current: what was last worked on and its build, for progress reports.
+        key: on the origin, the name of the commit's rehearsal, once that has begun.
+        ahead: on the origin, the chunks of computed values that the log has already, by table id.
+        on_close: what `close` calls.
+        progress: the phase, and its rows done and in total. None while no work is running.
     """
 
     def __init__(self) -> None:
         self.lock = new_lock()
+        self._handover = new_lock()
         self.is_closed = False
+        self.key = b""
+        self.ahead: Mapping[int, list[bytes]] = {}
+        self.on_close: list[Callable[[], object]] = []
         self.kept: list[_Kept] = []
-        self.current: tuple[str, Build] | None = None
+        self.progress: tuple[str, int, int] | None = None
 
-    def find(self, source: Source, recipe: object) -> _Kept | None:
-        """Return the usable build of a recipe, or None."""
+    def find(self, recipe: object, fresh: Build) -> _Kept | None:
+        """Return a usable build of a recipe that can stand for `fresh`, or None. Its source must not change meanwhile."""
         for kept in self.kept:
-            if kept.source is source and kept.is_usable and kept.recipe == recipe:
+            is_same = kept.build.source is fresh.source and kept.is_usable and kept.recipe == recipe
+            if is_same and kept.build.continues_as(fresh):
                 return kept
         return None
 
+    def take(self) -> list[_Kept]:
+        """Remove and return all builds. Only one caller gets them."""
+        with self._handover:
+            taken, self.kept = self.kept, []
+        return taken
+
     def close(self) -> None:
         """Stop rehearsals and release the builds. This does not wait for a running step."""
-        self.is_closed = True
-        released, self.kept, self.current = self.kept, [], None
-        for kept in released:
+        self.is_closed, self.progress = True, None
+        for kept in self.take():
             kept.build.close()
+        while self.on_close:
+            self.on_close.pop()()
 
 
 class Builder:
-    """Builds at once, from sources that cannot change meanwhile."""
+    """Builds at once, from sources that cannot change meanwhile. `reported` receives the progress."""
 
-    def __init__(self) -> None:
+    is_final = True
+    """Whether its results are those of the current rows."""
+
+    def __init__(self, reported: Builds | None = None) -> None:
+        self._reported = reported
         self._sources: dict[TableStore, TableBuild] = {}
 
     def fill_table(self, store: TableStore, source: Source, conversion: Conversion, recipe: object) -> None:
@@ -106,35 +124,35 @@ class Builder:
             Error: that of the conversion.
         """
         subject = f"rewriting table {store.name}"
-        build = self._finished(source, recipe, subject, lambda: TableBuild(source, conversion, store.size_of))
+        build = self._finished(TableBuild(source, conversion, store.size_of), recipe, subject)
         self._sources[store] = build
         store.adopt_rows(build.rows, build.size)
         if store.primary is not None:
-            order = store.primary.order
-            self.fill_index(store.primary, (order.nulls, store.primary.split), conversion.duplicate, may_fail=False)
+            self.fill_index(store.primary, store.primary.split, conversion.duplicate, may_fail=False)
 
-    def fill_index(self, index: Index, recipe: object, duplicate: Callable[[Any], Error], *, may_fail: bool) -> None:
+    def fill_index(
+        self, index: Index, recipe: object, duplicate: Callable[[Any], Error] | None, *, may_fail: bool
+    ) -> None:
         """Give a new index the entries for the rows of its table. See `IndexBuild` for the arguments.
 
         Raises:
             Error: a duplicate, or the error of an expression.
         """
         source: Source = self._sources.get(index.store, index.store)
+        build = IndexBuild(source, index, duplicate, may_fail=may_fail)
         build = self._finished(
-            source,
-            (index.is_primary, may_fail, recipe),
-            f"building index {index.name}",
-            lambda: IndexBuild(source, index, duplicate, may_fail=may_fail),
+            build, (index.is_primary, may_fail and index.is_computed, recipe), f"building index {index.name}"
         )
         index.adopt(build.entries)
         index.gone = build.gone
 
-    def _finished(self, source: Source, recipe: object, subject: str, new: Callable[[], B]) -> B:
-        build = new()
-        build.begin_pass(follows=False)
-        while build.step():
-            pass
-        return build
+    def _finished(self, fresh: B, recipe: object, subject: str) -> B:
+        """Return the finished build `fresh`, or an equivalent one."""
+        fresh.begin_pass(follows=False)
+        while fresh.step():
+            if self._reported is not None:
+                self._reported.progress = subject, fresh.done, fresh.total
+        return fresh
 
 
 class Completion(Builder):
@@ -148,14 +166,14 @@ class Completion(Builder):
         builds.is_closed = True
         self._builds = Builds()
         with builds.lock:
-            self._builds.kept, builds.kept = builds.kept, []
+            self._builds.kept = builds.take()
 
     def close(self) -> None:
         """Release the builds that were not needed."""
         self._builds.close()
 
-    def _finished(self, source: Source, recipe: object, subject: str, new: Callable[[], B]) -> B:
-        kept = self._builds.find(source, recipe)
+    def _finished(self, fresh: B, recipe: object, subject: str) -> B:
+        kept = self._builds.find(recipe, fresh)
         if kept is not None:
             self._builds.kept.remove(kept)  # its result gets one owner
             with closing(kept.build) as build:
@@ -164,7 +182,7 @@ class Completion(Builder):
                     while build.step():
                         pass
                     return cast(B, build)
-        return super()._finished(source, recipe, subject, new)
+        return super()._finished(fresh, recipe, subject)
 
 
 def _finish_earlier_pass(build: Build) -> bool:
@@ -188,6 +206,8 @@ class Rehearsal(Builder):
         between_steps: called after each step.
     """
 
+    is_final = False
+
     def __init__(
         self, builds: Builds, commit_lock: AbstractContextManager[Any], between_steps: Callable[[], None] = lambda: None
     ) -> None:
@@ -204,13 +224,13 @@ class Rehearsal(Builder):
             if thread_time() - began < CAUGHT_UP_S:
                 return
 
-    def _finished(self, source: Source, recipe: object, subject: str, new: Callable[[], B]) -> B:
+    def _finished(self, fresh: B, recipe: object, subject: str) -> B:
         builds = self._builds
         with self._commit_lock, builds.lock:
             self._check_open()
-            kept = builds.find(source, recipe)
+            kept = builds.find(recipe, fresh)
             if kept is None:
-                kept = _Kept(source, recipe, new(), subject)
+                kept = _Kept(recipe, fresh, subject)
                 kept.build.begin_pass()
                 builds.kept = [*(other for other in builds.kept if other.is_usable), kept]
         self._used.append(kept)
@@ -225,12 +245,12 @@ class Rehearsal(Builder):
                 return
             if kept.build.steps is None:
                 kept.begin_pass()
-            builds.current = kept.subject, kept.build
         while True:
             with builds.lock:
                 self._check_open()
                 if not kept.step():
                     return
+            builds.progress = kept.subject, kept.build.done, kept.build.total
             self._between_steps()
 
     def _check_open(self) -> None:

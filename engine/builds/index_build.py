@@ -22,11 +22,13 @@ class IndexBuild(Build):
     Args:
         source: the rows.
         index: supplies the values and their order. It is not changed.
-        duplicate: returns the error for a value that several rows have in a unique index.
+        duplicate: returns the error for a value that several rows have in a unique index. None accepts them.
         may_fail: whether an expression that fails for a row is an error. Otherwise the row stays outside.
     """
 
-    def __init__(self, source: Source, index: Index, duplicate: Callable[[Any], Error], *, may_fail: bool) -> None:
+    def __init__(
+        self, source: Source, index: Index, duplicate: Callable[[Any], Error] | None, *, may_fail: bool
+    ) -> None:
         super().__init__(source)
         self.entries = index.new_entries(is_ordered=False)
         self.gone: Gone = {}
@@ -78,7 +80,7 @@ class IndexBuild(Build):
 
     def _refuse_duplicates(self, pairs: Iterable[tuple[Any, Key]]) -> None:
         for value, _ in pairs:
-            if not self._index.is_null(value) and type(self.entries.buckets.get(value)) is dict:
+            if self._duplicate and not self._index.is_null(value) and type(self.entries.buckets.get(value)) is dict:
                 raise self._duplicate(value)
 
     def _remove(self, delta: Delta) -> Steps[None]:

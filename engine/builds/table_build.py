@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
+from typing import Protocol
 
 from exdbsql.engine.builds.build import Build, Delta, Source
 from exdbsql.engine.builds.slices import time_slices
@@ -13,21 +14,35 @@ from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
 
 
+class Values(Protocol):
+    """New values for rows, in encoded chunks. A later chunk overrides earlier ones."""
+
+    def chunks(self) -> list[bytes]:
+        """Return the chunks so far."""
+        ...
+
+    def extend(self, known: int, chunks: list[bytes]) -> Collection[Key]:
+        """Add those of `chunks` that it lacks, and return the keys in the chunks after the first `known`."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class Conversion:
     """How the rows of a table become those of its successor.
 
     Attributes:
-        convert: returns the new rows of some old ones, under their new keys. It depends on nothing else.
+        convert: returns the new rows of some old ones, under their new keys. It depends only on them and `values`.
         keeps_keys: whether each row keeps its key.
         duplicate: returns the error for a key that several rows get.
         without: the old keys of the rows to leave out.
+        values: what `convert` reads. It omits rows that have none yet.
     """
 
     convert: Callable[[dict[Key, Row]], dict[Key, Row]]
     keeps_keys: bool
     duplicate: Callable[[Key], Error]
     without: Collection[Key] = ()
+    values: Values | None = None
 
 
 class TableBuild(Build):
@@ -43,6 +58,7 @@ class TableBuild(Build):
         self.rows: dict[Key, Row] = {}
         self.size = 0
         self._conversion = conversion
+        self._chunks = [] if conversion.values is None else conversion.values.chunks()
         self._size_of = size_of
         self._journals = Journals()
         self._disposal = Disposal(self.rows)
@@ -51,13 +67,30 @@ class TableBuild(Build):
         """See `Source`."""
         return self._journals.new(self.rows)
 
+    def continues_as(self, fresh: Build) -> bool:
+        """Convert rows again if `fresh` has further chunks of values for them."""
+        assert isinstance(fresh, TableBuild)
+        values, journal, known, chunks = self._conversion.values, self._journal, len(self._chunks), fresh._chunks
+        if chunks == self._chunks:
+            return True
+        if values is None or journal is None or not self._conversion.keeps_keys or chunks[:known] != self._chunks:
+            return False
+        for key in values.extend(known, chunks):
+            journal.former.setdefault(key, journal.rows.get(key))
+        self._chunks = chunks
+        return True
+
     def _first_pass(self, delta: Delta) -> Steps[None]:
         return self._add(delta)
 
     def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:
-        rows, stays = self.rows, set(delta.new_keys) if self._conversion.keeps_keys else set()
+        rows, keeps_keys = self.rows, self._conversion.keeps_keys
+        stays = set(delta.new_keys) if keeps_keys else set()
         for part in time_slices(len(delta.old_keys)):
-            removed = self._converted(delta.old_keys[part], delta.old_rows[part])
+            if keeps_keys:
+                removed = {key: rows[key] for key in delta.old_keys[part] if key in rows}
+            else:
+                removed = self._converted(delta.old_keys[part], delta.old_rows[part])
             self._journals.note(removed)
             self.size -= self._size(removed)
             for key in removed:

@@ -85,7 +85,7 @@ class _Run:
             old = before.table_by_id(table.id)
             if old is None:
                 store = stores[table.id] = new_store(self.database, table)
-                self.change.indexes[store] = indexes_for(self.database, store, table, made)
+                self.change.indexes[store] = indexes_for(store, table, made)
             else:
                 self._alter(statement, old, made, table)
         for one in ids - {table.id for table in tables.values()}:
@@ -126,7 +126,7 @@ class _Run:
             self.change.rebuilt_tables[store] = anew, change
         else:
             known = self.change.indexes.get(store)
-            self.change.indexes[store] = indexes_for(database, store, table, made, known, may_fail=not rows_differ)
+            self.change.indexes[store] = indexes_for(store, table, made, known, may_fail=not rows_differ)
 
     def check_references(self) -> None:
         """The rows of rebuilt and validated tables must fulfil their foreign keys."""

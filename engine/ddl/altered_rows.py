@@ -3,18 +3,30 @@
 The result is an :class:`~exdbsql.engine.txn.altered_table.AlteredTable`. The transaction's earlier writes move to its
 private table.
 
-A commit identifies rows by key, and converts committed rows independently of each other. Three kinds of action do not
-fit that, so the transaction writes every row itself and the commit empties the table first: a volatile default, a USING
-expression that only a transaction can evaluate, and a change of the key of a table with own writes.
+A commit identifies rows by key, and converts committed rows independently of each other. A volatile default or USING
+expression is evaluated once, and its results travel as computed values. If it changes keys or meets the transaction's
+own writes, the transaction writes every row itself and the commit empties the table first. So does a change of the key of
+a table with own writes.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.alterations import first_values, row_change
 from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, only_renames, refuse_by_rows
-from exdbsql.engine.ddl.new_columns import computes_values, refuse_computed_values, volatile_column, without_value
+from exdbsql.engine.ddl.new_columns import (
+    adding_value,
+    computes_values,
+    refuse_computed_values,
+    rows_without_values,
+    volatile_column,
+    without_value,
+)
+from exdbsql.engine.ddl.progress import in_slices
+from exdbsql.engine.ddl.rehearsal import FEW_ROWS
+from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
@@ -22,7 +34,7 @@ from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, rekeyed, same_key
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
-from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, needs_level_2, rules_version
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement, RenameLabel
@@ -31,6 +43,7 @@ from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import REPLICATED, IndexDef, Table
 
 if TYPE_CHECKING:
+    from exdbsql.engine.txn.catalogs import PrivateCatalog
     from exdbsql.engine.txn.transaction import Transaction
 
 
@@ -76,8 +89,10 @@ class Action:
         )
 
 
-def altered_by(action: Action, transaction: "Transaction", previous: AlteredTable) -> AlteredTable:
-    """The table after one more action.
+def altered_by(
+    action: Action, transaction: "Transaction", previous: AlteredTable, with_sequences: Callable[[], "PrivateCatalog"]
+) -> AlteredTable:
+    """The table after one more action. `with_sequences` returns a catalog with the sequences that the action creates.
 
     Raises:
         IntegrityError, DataError: a row that the transaction sees does not fit.
@@ -98,16 +113,24 @@ def altered_by(action: Action, transaction: "Transaction", previous: AlteredTabl
     )
     volatile = volatile_column(action.statement, action.made, action.new)
     computes = computes_values(action.statement, action.before, action.old)
-    if volatile is not None or computes or (own and altered.has_new_keys and (needs_rewrite or added)):
+    is_volatile = volatile is not None or computes
+    if is_volatile and not (own or altered.has_new_keys or altered.is_emptied) and _may_send_values(action):
+        altered.is_rewritten, change = True, None
+        _compute_once(action, transaction, previous, altered, with_sequences())
+    elif is_volatile or (own and altered.has_new_keys and (needs_rewrite or added)):
         _write_all_rows(action, transaction, previous, altered, {**previous.rows_by_new_key(), **own})
         return altered
-    change = _convert(action, previous, altered, own) if needs_rewrite else None
-    verified = checked if altered.changes != previous.changes and altered.mapping.has_computed else added
+    else:
+        change = _convert(action, transaction, previous, altered, own) if needs_rewrite else None
+    if action.is_shared and not (own or altered.is_rewritten):
+        _build_for_commit(action, transaction, altered.origin, added)
+        return altered
+    verified = {*added, *(_reading_computed(action, checked) if altered.changes != previous.changes else ())}
     if verified or has_new_keys or own or not action.is_shared:
         rows = altered.rows_by_new_key()
         for key in own:
             rows.pop(key, None)
-        _verify_indexes(action, rows, sorted(verified, key=lambda index: index.name))
+        _verify_indexes(action, transaction, rows, sorted(verified, key=lambda index: index.name))
         if own or not action.is_shared:
             altered.fill(rows)
     if own:
@@ -152,24 +175,70 @@ def _write_all_rows(
     move_writes(transaction, altered.store, writes if has_new_keys else {**dict.fromkeys(seen), **writes}, None)
 
 
-def _convert(
-    action: Action, previous: AlteredTable, altered: AlteredTable, own: Mapping[Key, Row | None]
-) -> RowChange | None:
-    """Extend `altered` by the conversion of the rows, and return its function."""
-    old, new = action.old, action.new
-    step = RowMapping(_sources(action))
-    earlier = previous.mapping.sources
+def _may_send_values(action: Action) -> bool:
+    """Whether the results of a volatile expression can travel as computed values, which need unchanged keys."""
+    key = action.old.primary_key
+    keeps_keys = key is None or action.retyped_column not in key.columns
+    return keeps_keys and action.is_shared and not action.rows_differ and rules_version() >= LEVEL_2_RULES
+
+
+def _compute_once(
+    action: Action, transaction: "Transaction", previous: AlteredTable, altered: AlteredTable, catalog: "PrivateCatalog"
+) -> None:
+    """Extend `altered` by a volatile conversion. It is not repeated for rows that others change, so these conflict."""
+    name, position = action.old.name, volatile_column(action.statement, action.made, action.new)
+
+    def refuse(row: Row) -> Row:
+        raise rows_without_values(name)
+
+    _extend_mapping(action, previous, altered)
+    before, transaction.catalog = transaction.catalog, catalog
+    try:
+        if position is None:
+            _evaluate(transaction, previous, altered, action.row_change(transaction), {})
+        else:
+            with_value = adding_value(transaction, catalog, action.new, position)
+            _evaluate(transaction, previous, altered, lambda row: with_value((*row, None)), {})
+    finally:
+        transaction.catalog = before
+    altered.changes += (refuse,)
+
+
+def _extend_mapping(action: Action, previous: AlteredTable, altered: AlteredTable) -> RowMapping:
+    """Give `altered` the mapping of all actions so far, and return that of the last one."""
+    step, earlier = RowMapping(_sources(action)), previous.mapping.sources
     altered.mapping = RowMapping(
         tuple(
             source if source.position is None else earlier[source.position].then(source, sql_type)
-            for source, sql_type in zip(step.sources, new.column_types, strict=True)
+            for source, sql_type in zip(step.sources, action.new.column_types, strict=True)
         )
     )
+    return step
+
+
+def _evaluate(
+    transaction: "Transaction", previous: AlteredTable, altered: AlteredTable, change: RowChange, own: Collection[Key]
+) -> None:
+    """Convert and validate the committed rows now."""
+    rows: dict[Key, Row] = {}
+    altered.keep(rows)
+    for items in in_slices(transaction, f"checking table {altered.store.name}", previous.rows().items()):
+        converted = {key: change(row) for key, row in items if key not in own}
+        untrack_each(converted.values())
+        rows.update(converted)
+    altered.is_validated = True
+
+
+def _convert(
+    action: Action, transaction: "Transaction", previous: AlteredTable, altered: AlteredTable, own: Collection[Key]
+) -> RowChange | None:
+    """Extend `altered` by the conversion of the rows, and return its function."""
+    old, new = action.old, action.new
+    step = _extend_mapping(action, previous, altered)
     change: RowChange | None
     if step.has_computed or (not action.rows_differ and _may_reject_rows(action, step)):
-        change = evaluate = action.row_change()
-        altered.source = {key: evaluate(row) for key, row in previous.rows().items() if key not in own}
-        altered.is_validated = True
+        change = action.row_change()
+        _evaluate(transaction, previous, altered, change, own)
     else:
         change = step.row_change(old, new)
         altered.source = lambda: step.convert(previous.rows(), old, new)
@@ -200,7 +269,8 @@ def _sources(action: Action) -> tuple[Source, ...]:
 def _added_sources(action: Action) -> dict[str, Source]:
     """A default is evaluated once. If that fails, the column counts as computed, so the first row reports the error."""
     added = [column for column in action.new.columns if not action.old.has_column(column.name)]
-    if all(column.generated is None for column in added):
+    is_volatile = volatile_column(action.statement, action.made, action.new) is not None
+    if not is_volatile and all(column.generated is None for column in added):
         try:
             values = first_values(action.before, action.old, action.made, action.new)
         except (DataError, IntegrityError):
@@ -224,13 +294,34 @@ def _may_reject_rows(action: Action, step: RowMapping) -> bool:
     )
 
 
-def _verify_indexes(action: Action, rows: dict[Key, Row], indexes: list[IndexDef]) -> None:
+def _reading_computed(action: Action, indexes: Iterable[IndexDef]) -> list[IndexDef]:
+    """The existing indexes whose values an action may change. An added column is in none of them."""
+    if action.retyped_column is None:
+        return list(indexes) if isinstance(action.statement, AlterType) else []
+    has_generated = any(column.generated is not None for column in action.new.columns)
+    return [
+        index
+        for index in indexes
+        if has_generated or not index.is_plain or any(column.name == action.retyped_column for column in index.columns)
+    ]
+
+
+def _build_for_commit(action: Action, transaction: "Transaction", origin: TableStore, checked: list[IndexDef]) -> None:
+    """Build new indexes on the committed table, where the commit finds them. Those in `checked` may raise errors."""
+    wanted = set(checked)
+    if len(origin.rows) > FEW_ROWS and rules_version() >= LEVEL_2_RULES and not only_renames(action.statement):
+        wanted |= set(action.made.indexes_of(action.new.name)) - set(action.before.indexes_of(action.old.name))
+    for index in sorted(wanted, key=lambda index: index.name) if origin.rows else ():
+        build_index(origin, index, action.made, builder=transaction.rehearsal())
+
+
+def _verify_indexes(action: Action, transaction: "Transaction", rows: dict[Key, Row], indexes: list[IndexDef]) -> None:
     """Raise the error of a duplicate value or a failing expression. The other indexes are not built."""
-    if rows and indexes and not action.rows_differ:
+    if rows and indexes:
         store = TableStore(action.new, 0)
         store.rows = rows
         for index in indexes:
-            build_index(store, index, action.made)
+            build_index(store, index, action.made, builder=Builder(transaction.own_builds()))
 
 
 def move_writes(

@@ -15,6 +15,7 @@ from functools import cache
 from typing import Final
 
 from exdbsql.engine.ddl.definitions import SchemaChange, finish_definitions, install_schema_change
+from exdbsql.engine.ddl.rehearsal import completing
 from exdbsql.engine.ddl.resolution import catch_up, resolve
 from exdbsql.engine.ddl.schema_change import check_references, prepare_schema_change
 from exdbsql.engine.mvcc.table import TableStore
@@ -76,7 +77,8 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         resolved = resolve(database, transaction, catalog)
         _check_conflicts(database, transaction, catalog, changes, transaction)
         written = {store.definition.id: writes for store, writes in changes}
-        schema_change = prepare_schema_change(database, resolved, written)
+        with completing(transaction.builds) as builder:
+            schema_change = prepare_schema_change(database, resolved, written, builder=builder)
         placed = schema_change.placed(changes)
         check_references(
             database,
@@ -297,7 +299,9 @@ def _certified(
         raise definitions_conflict()
     _check_validated_tables(database, position, resolved)
     certify_read_set(database, write_set)
-    schema_change = prepare_schema_change(database, resolved, {one.table_id: one.rows for one in write_set.tables})
+    with completing(database.rehearsals.pop(resolved.rehearsal, None)) as builder:
+        written = {one.table_id: one.rows for one in write_set.tables}
+        schema_change = prepare_schema_change(database, resolved, written, builder=builder)
     ids, snapshot = schema_change.ids, write_set.snapshot_position
     tables = tuple(TableWrites(ids.get(one.table_id, one.table_id), one.shape, one.rows) for one in write_set.tables)
     rows = WriteSet(snapshot, tables)

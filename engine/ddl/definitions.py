@@ -139,7 +139,7 @@ def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] |
             store = new_store(database, table)
         schema_change.stores[table.id] = store
         may_fail = rows is None or table.kind is TableKind.REPLICATED
-        schema_change.indexes[store] = indexes_for(database, store, table, made, may_fail=may_fail)
+        schema_change.indexes[store] = indexes_for(store, table, made, may_fail=may_fail)
     schema_change.link(database, afresh=True)
     install_schema_change(database, schema_change, rows)
 
@@ -200,11 +200,7 @@ def finish_definitions(database: SchemaOwner, schema_change: SchemaChange) -> No
         try:
             database.in_force = None
             _replace(database, schema_change, advances=True)
-            database.memory_used = sum(
-                sum(map(store.size_of, store.rows.values()))
-                for store in database.tables.values()
-                if store.size_of is not None
-            )
+            database.memory_used = sum(store.size for store in database.tables.values())
             database.in_force = Definitions(database.dictionary, database.tables)
         except (KeyboardInterrupt, SystemExit):
             continue
@@ -226,8 +222,8 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
         indexes = schema_change.indexes.get(store)
         if indexes is not None:
             _adopt_indexes(database, store, indexes, version)
-        if store in schema_change.added and store.size_of is not None:
-            database.memory_used += sum(map(store.size_of, store.rows.values()))
+        if store in schema_change.added:
+            database.memory_used += store.size
         database.rebuilt_at = max(database.rebuilt_at, store.rebuilt_at)
     database.tables_by_id = schema_change.stores
     database.tables = schema_change.tables
@@ -277,5 +273,4 @@ def _adopt_indexes(database: SchemaOwner, store: TableStore, indexes: dict[str, 
 def _drop(database: SchemaOwner, store: TableStore) -> None:
     store.dropped = True
     database.unpruned.pop(store, None)
-    if store.size_of is not None:
-        database.memory_used -= sum(map(store.size_of, store.rows.values()))
+    database.memory_used -= store.size

@@ -1,8 +1,7 @@
-"""ALTER TABLE actions whose values are computed once and committed as row writes.
+"""ALTER TABLE actions whose values only a transaction can compute.
 
 These are ADD COLUMN with a volatile default or an identity, and TYPE ... USING with a volatile expression or an
-unchanged type. The values are replicated as rows, so all nodes agree (R2). The write set is as large as the table, and
-a concurrent insert forces a retry.
+unchanged type. The values are replicated, so all nodes agree (R2). A concurrent change of the table forces a retry.
 
 A cluster rejects these actions on LOCAL and DISTRIBUTED tables, because no node has all their rows.
 """
@@ -89,6 +88,17 @@ def with_key_last(statement: DdlStatement, before: Dictionary) -> DdlStatement:
     return replace(statement, actions=tuple(actions))
 
 
+def adding_value(transaction: "Transaction", catalog: "PrivateCatalog", table: Table, position: int) -> RowChange:
+    """The function that puts a new value of a volatile default into a row, and checks the row."""
+    value = compiler().default_function(table, catalog, position)
+    if compiler().default_is_clock_alone(catalog.dictionary, table, position):
+        moment = value(transaction)
+        value = lambda _: moment  # one moment for all rows of the statement
+    valid = tuple(check for check in table.checks if check.is_valid)
+    accepted = compiler().accepted_function(replace(table, checks=valid), catalog)
+    return lambda row: accepted((*row[:position], value(transaction), *row[position + 1 :]), transaction)
+
+
 def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStore, position: int) -> None:
     """Give each row that the transaction has written to `store` a value in the new column.
 
@@ -97,16 +107,11 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
     """
     before, transaction.catalog = transaction.catalog, catalog
     try:
-        value = compiler().default_function(store.definition, catalog, position)
-        if compiler().default_is_clock_alone(catalog.dictionary, store.definition, position):
-            moment = value(transaction)
-            value = lambda _: moment  # one moment for all rows of the statement
-        valid = tuple(check for check in store.definition.checks if check.is_valid)
-        accepted = compiler().accepted_function(replace(store.definition, checks=valid), catalog)
+        with_value = adding_value(transaction, catalog, store.definition, position)
         overlay: Overlay = transaction.by_table[store]
         for key, row in list(overlay.writes.items()):
             if row is not None:
-                overlay.put(key, accepted((*row[:position], value(transaction), *row[position + 1 :]), transaction))
+                overlay.put(key, with_value(row))
         constraints.check_statement(overlay, list(overlay.writes), transaction.snapshot)
         for reference in catalog.links.outgoing.get(store, ()):
             if reference.key.is_valid:

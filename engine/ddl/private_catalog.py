@@ -7,7 +7,7 @@ earlier one. The commit logs the difference from the starting catalog (:mod:`exd
 With waiting locks, :mod:`exdbsql.engine.ddl.rebase` follows the DDL that others commit meanwhile.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -16,6 +16,7 @@ from exdbsql.engine.ddl.alterations import check_expressions, check_now, single_
 from exdbsql.engine.ddl.altered_rows import Action, altered_by
 from exdbsql.engine.ddl.definition_changes import is_same_table, only_renames, only_validates
 from exdbsql.engine.ddl.new_columns import computes_values, fill, volatile_column, with_key_last
+from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn import constraints
@@ -112,17 +113,19 @@ def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: A
     if store.changed_at > 0 and only_validates(action.statement) and not action.rows_differ:
         # Other transactions check their rows against a NOT VALID constraint, so they may go on writing.
         check = action.row_change()
-        for row in transaction.rows(store):
-            check(row)
+        for rows in in_slices(transaction, f"checking table {store.name}", transaction.rows(store)):
+            for row in rows:
+                check(row)
         check_now(old, action.made, new, partial(transaction.rows, store), transaction)
         return None
     previous = catalog.altered.get(old.id) or AlteredTable.unaltered(store, transaction.snapshot)
-    altered = altered_by(action, transaction, previous)
+    with_sequences = partial(_with_sequences, catalog, replace(catalog, dictionary=action.made), action.statement)
+    altered = altered_by(action, transaction, previous, with_sequences)
     check_now(old, action.made, new, partial(_rows_of, transaction, altered.store, altered), transaction)
     return altered
 
 
-def _rows_of(transaction: "Transaction", store: TableStore, altered: AlteredTable | None) -> Iterable[Row]:
+def _rows_of(transaction: "Transaction", store: TableStore, altered: AlteredTable | None) -> Collection[Row]:
     """The rows that the transaction sees. A table that is not filled has no writes."""
     return transaction.rows(store) if altered is None or altered.is_filled else altered.rows().values()
 
@@ -149,7 +152,8 @@ def _check_reference(transaction: "Transaction", catalog: PrivateCatalog, refere
     rows = _rows_of(transaction, child, catalog.altered.get(child.definition.id))
     if rows:
         catalog.filled(reference.parent.definition.id)
-        check_parents(transaction, reference, rows)
+        for some in in_slices(transaction, f"checking constraint {reference.key.name}", rows):
+            check_parents(transaction, reference, some)
 
 
 def _with_sequences(before: PrivateCatalog, after: PrivateCatalog, statement: DdlStatement) -> PrivateCatalog:

@@ -5,7 +5,7 @@ have changed rows since. `catch_up` validates and converts just these, and can b
 """
 
 from collections.abc import Collection, Mapping
-from operator import is_, itemgetter
+from operator import itemgetter
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.new_columns import rows_without_values
@@ -47,7 +47,8 @@ def resolve(database: EngineState, transaction: Transaction, catalog: PrivateCat
         relations=[relation.name for relation in relied_on if relation is not None],
     )
     sequences = {one: (at, catalog.restarted.get(one) == at) for one, at in catalog.moved_sequences.items()}
-    return ResolvedDdl(delta, tables, sequences, position)
+    rehearsal = b"" if transaction.builds is None else transaction.builds.key
+    return ResolvedDdl(delta, tables, sequences, position, rehearsal=rehearsal)
 
 
 def catch_up(database: EngineState, transaction: Transaction, catalog: PrivateCatalog) -> int:
@@ -97,12 +98,11 @@ def _unchanged_columns(altered: AlteredTable) -> dict[int, int]:
     candidates = {at: source.position for at, source in sources if source.is_computed and source.position is not None}
     if not candidates:
         return {}
-    rows = altered.rows()
-    former = list(map(altered.origin.rows_at(altered.snapshot).__getitem__, rows))
+    rows, former = altered.rows(), altered.origin.rows_at(altered.snapshot)
     return {
         at: position
         for at, position in candidates.items()
-        if all(map(is_, map(itemgetter(at), rows.values()), map(itemgetter(position), former)))
+        if all(row[at] is former[key][position] for key, row in rows.items())
     }
 
 

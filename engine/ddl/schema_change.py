@@ -7,8 +7,9 @@ violate a new index.
 
 from collections.abc import Callable, Iterator
 
+from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
-from exdbsql.engine.ddl.stores import indexes_for, new_store, rewritten_store
+from exdbsql.engine.ddl.stores import altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
@@ -18,7 +19,7 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
-from exdbsql.schema.model.table import REPLICATED, Table, TableKind
+from exdbsql.schema.model.table import Table, TableKind
 
 
 @in_own_context
@@ -27,6 +28,7 @@ def prepare_schema_change(
     resolved: ResolvedDdl,
     written: Written,
     needs_rows: Callable[[Table], bool] = lambda table: True,
+    builder: Builder | None = None,
 ) -> SchemaChange:
     """Prepare resolved DDL for the current definitions and rows. The caller holds the commit lock.
 
@@ -35,6 +37,7 @@ def prepare_schema_change(
         resolved: the DDL.
         written: the rows that the same commit changes, by table id.
         needs_rows: selects the tables to build. The others become empty, and the result must not be installed then.
+        builder: supplies rows and index entries. By default they are built now.
 
     Raises:
         ConflictError: another transaction has changed the same definitions.
@@ -55,11 +58,12 @@ def prepare_schema_change(
             schema_change.stores.pop(table_id, None)
         elif old is None:
             store = schema_change.stores[table_id] = new_store(database, table)
-            schema_change.indexes[store] = indexes_for(database, store, table, made)
+            schema_change.indexes[store] = indexes_for(store, table, made)
         elif not needs_rows(table):
             schema_change.stores[table_id] = rebuilt(old, table, made, {}, 0)
         else:
-            _alter(database, schema_change, old, table, changes.get(table_id) or TableChange(table_id), written)
+            change = changes.get(table_id) or TableChange(table_id)
+            _alter(database, schema_change, old, table, change, written, builder or Builder())
     schema_change.link(database)
     return schema_change
 
@@ -71,13 +75,12 @@ def _alter(
     table: Table,
     change: TableChange,
     written: Written,
+    builder: Builder,
 ) -> None:
-    made = schema_change.made
-    may_fail = table.kind is REPLICATED or not database.in_cluster  # R2: other nodes have other rows
-    if change.is_kept:
-        schema_change.indexes[old] = indexes_for(database, old, table, made, may_fail=may_fail)
+    store, indexes = altered_store(database, old, table, schema_change.made, change, written.get(table.id, ()), builder)
+    if store is old:
+        schema_change.indexes[old] = indexes
         return
-    store = rewritten_store(database, old, table, made, change, written.get(table.id, ()), may_fail=may_fail)
     schema_change.stores[table.id] = store
     row_change = None if change.mapping is None else change.mapping.row_change(old.definition, table)
     schema_change.rebuilt_tables[old] = store, row_change
@@ -121,8 +124,9 @@ def _relied_on(
     old, store = database.tables_by_id[change.table_id], schema_change.stores[change.table_id]
     if change.has_new_references:
         yield from (one for one in schema_change.links.outgoing.get(store, ()) if one.key.is_valid)
-    if change.is_emptied or (
-        change.mapping is not None
-        and (change.mapping.has_computed or any(key in old.rows for key in written.get(change.table_id, ())))
-    ):
-        yield from schema_change.links.incoming.get(store, ())
+    mapping = change.mapping
+    is_replaced = mapping is not None and any(key in old.rows for key in written.get(change.table_id, ()))
+    for reference in schema_change.links.incoming.get(store, ()):
+        is_computed = mapping is not None and any(mapping.sources[at].is_computed for at in reference.parent_positions)
+        if change.is_emptied or is_replaced or is_computed:
+            yield reference

@@ -1,17 +1,23 @@
 """Makes the tables and indexes that a schema change publishes, for the origin, the other nodes and recovery alike."""
 
 from collections.abc import Collection, Mapping
+from functools import partial
 from typing import Protocol
 
+from exdbsql.engine.builds.builder import Builder
+from exdbsql.engine.builds.table_build import Conversion
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.rebuilds import build_index, rebuilt, unique_definitions
+from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed, succeeding, unique_definitions
 from exdbsql.engine.txn.resolved_ddl import TableChange
+from exdbsql.engine.txn.row_mapping import RowMapping
+from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.table import REPLICATED, IndexDef, Table
+from exdbsql.schema.types.codec import pack
 
 
 class StoreOwner(Protocol):
@@ -19,6 +25,7 @@ class StoreOwner(Protocol):
 
     head: tuple[int, int]
     memory_limit: int | None
+    in_cluster: bool
 
 
 def new_store(database: StoreOwner, table: Table) -> TableStore:
@@ -26,30 +33,69 @@ def new_store(database: StoreOwner, table: Table) -> TableStore:
     return TableStore(table, database.head[0] + 1, sized=database.memory_limit is not None)
 
 
-def rewritten_store(
+def altered_store(
     database: StoreOwner,
     old: TableStore,
     table: Table,
     made: Dictionary,
     change: TableChange,
     written: Collection[Key],
-    *,
-    may_fail: bool,
-) -> TableStore:
-    """The table that replaces `old`. It lacks the keys `written` by the same commit, whose old rows need not fit.
+    builder: Builder,
+) -> tuple[TableStore, dict[str, Index]]:
+    """Return `old` or the table that replaces it, and its indexes.
+
+    A replacement lacks the keys `written` by the same commit, whose old rows need not fit.
 
     Raises:
-        IntegrityError, DataError: as `added_index`.
+        IntegrityError: rows share a key or a value of a unique index.
+        DataError: an index expression fails for a row.
+        ProtocolError: a row has no computed values.
     """
-    rows: Mapping[Key, Row] = {}
+    may_fail = table.kind is REPLICATED or not database.in_cluster  # R2: other nodes have other rows
+    if change.is_kept:
+        return old, indexes_for(old, table, made, may_fail=may_fail, builder=builder)
+    store = new_store(database, table)
     if change.mapping is not None:
-        rows = old.rows if change.has_new_keys else not_written(old, written)
-        rows = change.mapping.convert(rows, old.definition, table)
-    store = rebuilt(old, table, made, rows, database.head[0] + 1, may_fail=may_fail)
+        _fill(
+            store, old, change.mapping, frozenset(() if change.has_new_keys else written), change.has_new_keys, builder
+        )
+    succeeding(old, store, made, Builder() if change.mapping is None else builder, may_fail=may_fail)
     if change.has_new_keys:  # even if they have the types of the old ones
         store.touched, store.reserved = {}, Reservations()
         store.distributed = None if old.distributed is None else Dots()
-    return store
+    return store, store.indexes
+
+
+def _fill(
+    store: TableStore,
+    old: TableStore,
+    mapping: RowMapping,
+    without: frozenset[Key],
+    has_new_keys: bool,
+    builder: Builder,
+) -> None:
+    before, table = old.definition, store.definition
+    is_key_copied = not any(
+        mapping.sources[at].is_computed or mapping.sources[at].labels is not None for at in table.key_positions
+    )
+    keeps_keys = not has_new_keys and is_key_copied
+
+    def convert(rows: dict[Key, Row]) -> dict[Key, Row]:
+        converted = mapping.convert(rows, before, table)
+        return dict(converted) if keeps_keys else rekeyed(old, store, converted, None)
+
+    conversion = Conversion(convert, keeps_keys, partial(duplicate_key, store), without, mapping.computed)
+    recipe = (
+        pack(mapping.sources_to_wire()),
+        table.columns,
+        table.key_positions,
+        len(table.uniques),
+        keeps_keys,
+        without,
+    )
+    builder.fill_table(store, old, conversion, recipe)
+    if builder.is_final and len(store.rows) + sum(map(old.rows.__contains__, without)) != len(old.rows):
+        raise ProtocolError(f"the new values of table {old.name} are incomplete")
 
 
 def not_written(store: TableStore, written: Collection[Key]) -> Mapping[Key, Row]:
@@ -57,26 +103,14 @@ def not_written(store: TableStore, written: Collection[Key]) -> Mapping[Key, Row
     return {key: row for key, row in store.rows.items() if key not in written} if written else store.rows
 
 
-def added_index(
-    database: StoreOwner, store: TableStore, definition: IndexDef, made: Dictionary, *, may_fail: bool
-) -> Index:
-    """A new index for a table that keeps its rows.
-
-    Raises:
-        IntegrityError: it is unique and rows share a value.
-        DataError: `may_fail`, and its expression fails for a row. Otherwise that row stays out of the index.
-    """
-    return build_index(store, definition, made, may_fail=may_fail)
-
-
 def indexes_for(
-    database: StoreOwner,
     store: TableStore,
     table: Table,
     made: Dictionary,
     known: Mapping[str, Index] | None = None,
     *,
     may_fail: bool = True,
+    builder: Builder | None = None,
 ) -> dict[str, Index]:
     """The indexes of a table's constraints and those that the dictionary lists. Missing ones are built."""
     there = {**store.indexes, **(known or {})}
@@ -86,7 +120,7 @@ def indexes_for(
         indexes[definition.name] = (
             found
             if found is not None and _is(found, definition)
-            else added_index(database, store, definition, made, may_fail=may_fail)
+            else build_index(store, definition, made, may_fail=may_fail, builder=builder)
         )
     return indexes
 

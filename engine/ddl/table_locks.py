@@ -52,7 +52,10 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
         case AlterTable(name=name, actions=actions):
             names, mode = [name], max(map(_mode_of, actions), default=modes.ACCESS_EXCLUSIVE_LOCK)
         case CreateIndex(index=index):
-            names, mode = [index.table], modes.SHARE_LOCK
+            names, mode = (
+                [index.table],
+                modes.SHARE_UPDATE_EXCLUSIVE_LOCK if is_concurrent(statement) else modes.SHARE_LOCK,
+            )
         case DropTable():
             names, mode = list(statement.names), modes.ACCESS_EXCLUSIVE_LOCK
         case DropIndex():
@@ -68,6 +71,11 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
         case _:
             return {}
     return {dictionary.tables[name].id: mode for name in names if name in dictionary.tables}
+
+
+def is_concurrent(statement: DdlStatement) -> bool:
+    """Whether a statement lets others write to the table that it changes. It takes none of the `implied_locks`."""
+    return isinstance(statement, CreateIndex) and statement.concurrently
 
 
 def _mode_of(action: AlterAction) -> int:

@@ -37,7 +37,11 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
             temporary = execute_temporary(transaction, temporary, replace(statement, role=SUPERUSER), below)
     except BaseException:
         transaction.by_table = by_table
+        if transaction.builds is not None:
+            transaction.builds.close()
         raise
+    if transaction.builds is not None:
+        transaction.builds.progress = None
     transaction.temporary = temporary
     if made.steps:
         transaction.catalog = made

@@ -7,6 +7,8 @@ of the private table and its indexes, wait until a statement uses the table. Mos
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
+from exdbsql.engine.builds.builder import Builder
+from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
@@ -63,6 +65,7 @@ class AlteredTable:
     has_new_references: bool = False
     is_filled: bool = field(default=False, init=False)
     caught_up: CaughtUp | None = field(default=None, init=False)
+    _disposal: Disposal | None = field(default=None, init=False)
 
     @staticmethod
     def unaltered(store: TableStore, snapshot: int) -> "AlteredTable":
@@ -74,8 +77,14 @@ class AlteredTable:
     def rows(self) -> Rows:
         """The converted rows by their committed keys. Rows that the transaction had replaced may be missing."""
         if callable(self.source):
-            self.source = self.source()
+            rows = self.source()
+            return self.keep(rows if isinstance(rows, dict) else dict(rows))
         return self.source
+
+    def keep(self, rows: dict[Key, Row]) -> Rows:
+        """Set `source` to converted rows, and return them."""
+        self.source, self._disposal = rows, Disposal(rows)
+        return rows
 
     def rows_by_new_key(self) -> dict[Key, Row]:
         """The same under their new keys, in a dictionary of the caller's own. Equal keys raise IntegrityError."""
@@ -90,7 +99,8 @@ class AlteredTable:
     @in_own_context
     def fill(self, rows: dict[Key, Row]) -> None:
         """Give the private table these rows."""
-        self.store.load(rows)
-        for index in self.store.indexes.values():
-            index.rebuild()
+        store, size_of = self.store, self.store.size_of
+        store.adopt_rows(rows, 0 if size_of is None else sum(map(size_of, rows.values())))
+        for index in filter(None, (store.primary, *store.indexes.values())):
+            Builder().fill_index(index, None, None, may_fail=False)
         self.is_filled = True

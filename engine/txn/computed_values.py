@@ -1,9 +1,11 @@
 """The column values that the origin of DDL has computed, stored in chunks so that no single call handles a whole table."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from itertools import islice
 from typing import Final
 
+from exdbsql.engine.mvcc.disposal import Disposal
+from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
@@ -15,12 +17,13 @@ _CHUNK_ROWS: Final = 4096
 class ComputedValues:
     """Tuples of values by row key. Each chunk is encoded and decoded at most once, and overrides earlier ones."""
 
-    __slots__ = ("_by_key", "_chunks", "_decoded", "_unpacked")
+    __slots__ = ("_by_key", "_chunks", "_decoded", "_disposal", "_unpacked")
 
     def __init__(self, chunks: Iterable[bytes] = ()) -> None:
         self._chunks = list(chunks)
         self._decoded = 0
         self._by_key: dict[Key, Row] = {}
+        self._disposal = Disposal(self._by_key)
         self._unpacked: list[dict[Key, Row]] = []
 
     def __eq__(self, other: object) -> bool:
@@ -32,14 +35,22 @@ class ComputedValues:
         """Add or replace the values of some rows."""
         by_key, values = self.by_key(), iter(values)
         while batch := dict(islice(values, _CHUNK_ROWS)):
+            untrack_each(batch.values())
             by_key.update(batch)
             self._unpacked.append(batch)
+
+    def extend(self, known: int, chunks: list[bytes]) -> Collection[Key]:
+        """Add those of `chunks` that it lacks, and return the keys in the chunks after the first `known`."""
+        self._chunks += chunks[len(self.chunks()) :]
+        return ComputedValues(chunks[known:]).by_key()
 
     def by_key(self) -> dict[Key, Row]:
         """All values. Invalid chunks raise ProtocolError."""
         while self._decoded < len(self._chunks):
             try:
-                self._by_key.update(zip(*unpack_tuples(self._chunks[self._decoded]), strict=True))
+                keys, values = unpack_tuples(self._chunks[self._decoded])
+                untrack_each(values)
+                self._by_key.update(zip(keys, values, strict=True))
             except (TypeError, ValueError) as problem:
                 raise ProtocolError(f"invalid column values: {problem}") from problem
             self._decoded += 1

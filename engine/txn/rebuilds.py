@@ -58,9 +58,7 @@ def build_index(
     if index.is_computed and rules_version() < LEVEL_2_RULES:
         with old_rules(False):  # the old rules decide whether the index exists; queries need its current values
             index = make_index(store, definition, dictionary)
-            index.unique = False
-            Builder().fill_index(index, recipe, partial(_duplicate, index), may_fail=False)
-            index.unique = definition.unique
+            Builder().fill_index(index, recipe, None, may_fail=False)
     return index
 
 
@@ -150,7 +148,8 @@ def rekeyed(old: TableStore, store: TableStore, rows: Mapping[Key, Row], change:
     changed = list(rows.values()) if change is None else list(map(change, rows.values()))
     if store.key_of is None:
         return dict(zip(map(_row_id_of_key, rows), changed, strict=True))
-    made = dict(zip(map(store.key_of, changed), changed, strict=True))
+    key_of = store.key_of
+    made = {key_of(row): row for row in changed}  # a single call into C would keep the GIL
     if len(made) < len(changed):
         raise duplicate_key(store, Counter(map(store.key_of, changed)).most_common(1)[0][0])
     return made

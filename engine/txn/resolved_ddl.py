@@ -64,6 +64,8 @@ class ResolvedDdl:
         sequences: the positions of the created and restarted sequences.
         position: the log position whose rows the origin has validated.
         is_seed: it commits only as the first command of a log.
+        rehearsal: the key of the builds that nodes may have made for it (R15), and the token of its parts.
+        parts: for each table, how many leading chunks of computed values were logged ahead. Empty if none were.
     """
 
     delta: Delta
@@ -71,24 +73,38 @@ class ResolvedDdl:
     sequences: Positions = field(default_factory=dict)
     position: int = 0
     is_seed: bool = False
+    rehearsal: bytes = b""
+    parts: tuple[int, ...] = ()
 
     def to_bytes(self) -> bytes:
         """Encode it for a log."""
         tables = [table.to_wire() for table in self.tables]
         sequences = [[one, *position] for one, position in sorted(self.sequences.items())]
-        return pack([pack(delta_to_wire(self.delta)), tables, sequences, self.position, self.is_seed])
+        return pack(
+            [
+                pack(delta_to_wire(self.delta)),
+                tables,
+                sequences,
+                self.position,
+                self.is_seed,
+                self.rehearsal,
+                self.parts,
+            ]
+        )
 
     @staticmethod
     def from_bytes(data: bytes) -> "ResolvedDdl":
         """Decode the result of `to_bytes`. Invalid data raises ProtocolError."""
         try:
-            delta, tables, sequences, position, is_seed = unpack_tuples(data)
+            delta, tables, sequences, position, is_seed, rehearsal, parts = unpack_tuples(data)
             return ResolvedDdl(
                 delta_from_wire(unpack(delta)),
                 tuple(map(TableChange.from_wire, tables)),
                 {int(one): (int(upcoming), bool(is_unused)) for one, upcoming, is_unused in sequences},
                 int(position),
                 bool(is_seed),
+                b"" + rehearsal,
+                tuple(map(int, parts)),
             )
         except (TypeError, ValueError, OverflowError) as problem:
             raise ProtocolError(f"invalid definitions: {problem}") from problem

@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
 from exdbsql.engine.txn.rebuilds import RowChange
-from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.array import Array
@@ -111,25 +110,25 @@ class RowMapping:
         return with_labels if changed else change
 
     def convert(self, rows: Mapping[Key, Row], old: Table, new: Table) -> Mapping[Key, Row]:
-        """The new rows under their old keys. `rows` may be any part of the table."""
+        """The new rows under their old keys. `rows` may be any part. Rows without computed values are omitted."""
         change = self.row_change(old, new)
         if change is None:
             return rows
         if self.has_computed:
             computed = self.computed.by_key()
-            try:
-                return {key: change(row + computed[key]) for key, row in rows.items()}
-            except KeyError:
-                raise ProtocolError(f"the new values of table {old.name} are incomplete") from None
+            return {key: change(row + computed[key]) for key, row in rows.items() if key in computed}
         return dict(zip(rows, map(change, rows.values()), strict=True))
 
     def to_wire(self) -> list[Any]:
         """Encode the mapping for the codec."""
-        sources = [
+        return [self.sources_to_wire(), self.computed.chunks()]
+
+    def sources_to_wire(self) -> list[Any]:
+        """Encode the mapping without its computed values."""
+        return [
             [position, constant, None if labels is None else list(labels.items()), is_computed]
             for position, constant, labels, is_computed in self.sources
         ]
-        return [sources, self.computed.chunks()]
 
     @staticmethod
     def from_wire(packed: Any) -> "RowMapping":

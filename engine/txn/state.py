@@ -9,6 +9,7 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
 from exdbsql.engine.mvcc.memory import refuse_growth
@@ -63,6 +64,7 @@ class EngineState:
         memory_used: estimated row bytes, counted only if there is a limit.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
+        rehearsals: the builds that wait for their commits, by key.
         recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.
@@ -89,6 +91,7 @@ class EngineState:
         self.sequences = SequenceValues()
         self.sequence_log: SequenceLog | None = None
         self.rebuilt_at = 0
+        self.rehearsals: dict[bytes, Builds] = {}
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()
         self.unpruned: dict[TableStore, None] = {}
@@ -237,11 +240,7 @@ class EngineState:
         if self.memory_limit is None:
             return
         old, new = set(before), set(after)
-        growth = 0
-        for store in old ^ new:
-            if store.size_of is not None:
-                size = sum(map(store.size_of, store.rows.values()))
-                growth += size if store in new else -size
+        growth = sum(store.size for store in new - old) - sum(store.size for store in old - new)
         self.check_growth(changes, self.memory_limit + 1, growth)
 
     def check_growth(self, changes: Changes, bound: int, growth: int = 0) -> None:

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.mvcc.definition_compiler import RowFunctions
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.keys import same
@@ -66,6 +67,7 @@ class Transaction(Reads):
         bytes_bound: an upper estimate of the size of its writes, counted only under a memory limit.
         is_open: whether it has neither committed nor rolled back.
         catalog: its private catalog after DDL, or None.
+        builds: the row work of its DDL, or None.
         temporary: its view of the session's temporary tables, or None.
         deferral: the deferred constraints.
         former: the transaction whose statements it is re-executing, or None.
@@ -91,6 +93,7 @@ class Transaction(Reads):
     # Most transactions never change these attributes, so creating one does not assign them.
     began_at: datetime | None = None
     shared: ReadSet | None = None
+    builds: Builds | None = None
     former: "Transaction | None" = None
     temporary_before: PrivateCatalog | None = None
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
@@ -515,6 +518,16 @@ class Transaction(Reads):
         self.is_plain = False
         self._database.execute_ddl_in(self, statement, text)
 
+    def own_builds(self) -> Builds:
+        """Return `builds`, which is created on first use."""
+        if self.builds is None or self.builds.is_closed:
+            self.builds = Builds()
+        return self.builds
+
+    def rehearsal(self) -> Rehearsal:
+        """Return a builder whose work the commit can use."""
+        return Rehearsal(self.own_builds(), self._database.commit_lock)
+
     def is_shared(self, store: TableStore) -> bool:
         """Whether other transactions know a table, or the one that it was copied from."""
         table = store.definition
@@ -652,6 +665,8 @@ class Transaction(Reads):
     def rollback(self) -> None:
         """Drop the writes and end; nothing happens where the transaction has ended."""
         self.end()
+        if self.builds is not None:
+            self.builds.close()
 
     def end(self) -> None:
         """Release the snapshot."""

@@ -106,6 +106,9 @@ class CommandCoordination(Protocol):
 
     waits: bool
 
+    def run_cancellable(self, work: Callable[[], object]) -> None:
+        """Run work that a cancellation or a statement limit may interrupt."""
+
     @property
     def meets_locks(self) -> bool:
         """Whether this session takes waiting locks, or another one may hold some."""
@@ -258,6 +261,9 @@ class CommandDatabase(Protocol):
     statements: StatementCache
     replication: Replication | None
     backups: BackupSource
+
+    def rehearse(self, transaction: Transaction) -> None:
+        """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit."""
 
     def catch_up(self) -> None:
         """Wait until this node has applied what is committed on any node."""

@@ -1,5 +1,6 @@
 """Executes DDL: checks privileges, takes table locks, and runs the statement in or as a transaction."""
 
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from itertools import pairwise
@@ -7,7 +8,7 @@ from itertools import pairwise
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.create_table_like import create_table_like
 from exdbsql.commands.statement_cache import DdlText
-from exdbsql.engine.ddl.table_locks import implied_locks, name_locks, named_locks
+from exdbsql.engine.ddl.table_locks import implied_locks, is_concurrent, name_locks, named_locks
 from exdbsql.engine.ddl.temporary import for_temporary, split_drop
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
 from exdbsql.engine.txn.transaction import Transaction
@@ -15,7 +16,7 @@ from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import ConflictError, DataError, Error, NotSupportedError
+from exdbsql.schema.errors import ConflictError, DataError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDatabase,
@@ -71,18 +72,29 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
         database.catch_up()
     if session.coordination.waits:
         session.lock_tables(*_locks_of(session, ddl.statement))
-    session.perform(partial(_execute_alone if is_alone else _execute_in_block, ddl))
+    work = partial(_execute_alone, database, ddl) if is_alone else partial(_execute_in_block, ddl)
+    session.perform(partial(_cancellably, session, work))
+
+
+def _cancellably(session: CommandSession, work: Callable[[Transaction], None], transaction: Transaction) -> None:
+    before = transaction.catalog, transaction.temporary, dict(transaction.by_table)
+    try:
+        session.coordination.run_cancellable(partial(work, transaction))
+    except OperationalError:  # a cancellation can arrive after the statement has taken effect
+        transaction.catalog, transaction.temporary, transaction.by_table = before
+        raise
 
 
 def _execute_in_block(ddl: DdlText, transaction: Transaction) -> None:
     transaction.execute_ddl(ddl.statement, ddl.text)
 
 
-def _execute_alone(ddl: DdlText, transaction: Transaction) -> None:
+def _execute_alone(database: CommandDatabase, ddl: DdlText, transaction: Transaction) -> None:
     """Nothing depends on the snapshot yet, so the statement takes a new one if its table has just been altered."""
     while True:
         try:
             transaction.execute_ddl(ddl.statement, ddl.text)
+            database.rehearse(transaction)  # here it counts towards the statement's timeout
             return
         except ConflictError:
             snapshot = transaction.snapshot
@@ -120,7 +132,7 @@ def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[in
     if session.coordination.meets_locks:
         with suppress(Error, RecursionError):
             made = before.with_ddl(statement)
-            return implied_locks(before, made) | named, name_locks(before, made)
+            return ({} if is_concurrent(statement) else implied_locks(before, made)) | named, name_locks(before, made)
     return named, {}
 
 

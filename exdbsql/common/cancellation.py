@@ -21,6 +21,7 @@ from time import monotonic, sleep
 from typing import Any, ClassVar, Final
 
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import QUERY_CANCELED
 
 _send = ctypes.pythonapi["PyThreadState_SetAsyncExc"]
@@ -165,6 +166,25 @@ class Cancellation:
                 if reason is not None and thread > 0:
                     self._lost, self._sent_at = None, monotonic()
                     _send(thread, ctypes.py_object(reason))
+
+    def run(self, work: Callable[[], object]) -> None:
+        """Run the cancellable part of an operation. A cancellation raises OperationalError."""
+        before = self.thread
+        try:
+            try:
+                self.thread = before if before > 0 else threading.get_ident()
+                work()
+            finally:
+                self.thread = BUSY
+                if self.requested:
+                    try:
+                        self.settle()
+                    except StatementCancelled:
+                        self.settle()
+        except StatementCancelled as cancelled:
+            raise OperationalError(cancelled.message, sqlstate=cancelled.sqlstate) from None
+        finally:
+            self.thread = before or self.at_rest
 
     def shield(self) -> None:
         """For the runner, when the part that can be cancelled has gone well: nothing is delivered after this."""

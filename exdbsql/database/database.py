@@ -25,6 +25,7 @@ from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, rules_version
 from exdbsql.schema.base.locks import new_reentrant_lock
@@ -285,6 +286,13 @@ class Database:
                     raise
             finally:
                 transaction.end()
+
+    def rehearse(self, transaction: Transaction) -> None:
+        """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit (R15)."""
+        if self.replication is None:
+            rehearse_commit(self.engine, transaction)
+        else:
+            self.replication.rehearse(transaction)
 
     def catch_up(self) -> None:
         """Wait until this node has applied what is committed on any node. It raises what `require_quorum` raises."""

@@ -163,7 +163,6 @@ class EarlyData:
     def __init__(self, sender: Sender, prefix: bytes) -> None:
         self._sender = sender
         self._token_prefix = prefix
-        self._numbers = itertools.count()
         self._sent: dict[Transaction, _Sent] = {}
         self._ending: weakref.WeakValueDictionary[bytes, _Sent] = weakref.WeakValueDictionary()
 
@@ -181,7 +180,7 @@ class EarlyData:
             if len(writes) < (0 if known is None else known.count) + FROM_ROWS:
                 continue
             if sent is None:
-                sent = self._sent[transaction] = _Sent(self._token_prefix + next(self._numbers).to_bytes(8, "big"))
+                sent = self._sent[transaction] = _Sent(self._token_prefix + secrets.token_bytes(8))
             self._send_new(sent, transaction.by_table[store])
 
     def _send_new(self, sent: _Sent, overlay: Overlay) -> None:
@@ -273,8 +272,13 @@ class Parts:
 
     def take(self, token: bytes, count: int) -> list[bytes] | Error:
         """Remove and return a commit's parts. If any are missing, return the error that aborts it."""
-        kept = self._kept.get(token)
+        data = self.get(token, count)
         self.drop(token)
+        return data
+
+    def get(self, token: bytes, count: int) -> list[bytes] | Error:
+        """Like `take`, but keep the parts. Any thread may call."""
+        kept = self._kept.get(token)
         if kept is None or len(kept.data) != count:
             return OperationalError(
                 "rows that were sent ahead of this commit were discarded",

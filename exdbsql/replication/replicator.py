@@ -42,6 +42,8 @@ from exdbsql.replication.logged_sequences import LoggedSequences
 from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.peer_builds import BuildService
+from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.sql_addresses import SqlAddresses
 from exdbsql.replication.state_machine import (
     ReplicatedStateMachine,
@@ -106,7 +108,9 @@ class Replication:
         self._recovery = InDoubtRecovery(engine, self._kept, self._prepared, storage)
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
-        self.sql_addresses = SqlAddresses(self.log.backup_marks)
+        self._part_prefix = early_data.new_token_prefix(node_id)
+        self._builds = BuildService(engine, self.log.rehearse, self.log.backup_marks)
+        self.sql_addresses = SqlAddresses(self._builds)
         engine.sequence_log = LoggedSequences(engine.sequences, self._ask)
         engine.enter_cluster(node_id, secrets.randbits(32))
         if storage is not None:
@@ -152,9 +156,7 @@ class Replication:
 
     def _send_early(self, whether: bool) -> None:
         if whether != (self.log.early is not None):
-            self.log.early = (
-                early_data.EarlyData(self.node, early_data.new_token_prefix(self.node_id)) if whether else None
-            )
+            self.log.early = early_data.EarlyData(self.node, self._part_prefix) if whether else None
 
     @property
     def node(self) -> Any:
@@ -319,7 +321,7 @@ class Replication:
             if ahead is not None and prepared.definitions is None and ahead.arrived():
                 command = codec.pack(ahead.command(token, prepared.write_set))
             else:
-                command = transaction_command(token, prepared)
+                command = transaction_command(token, prepared, transaction.builds)
                 if self.log.early is not None:
                     self.log.early.drop(ahead)
             if sent is not None:
@@ -338,6 +340,11 @@ class Replication:
             self._settle(token, committed=False)
             raise outcome
         self._settle(token, committed=True)
+
+    def rehearse(self, transaction: Transaction) -> None:
+        """See `rehearse_commit`. Below feature level 2, each node builds when it applies the entry."""
+        if self._detachment is None and self.node.feature_level >= LEVEL_2_DDL:
+            rehearse_commit(self._engine, transaction, self.node, self._part_prefix)
 
     def ddl_rules(self) -> int:
         """The version of :mod:`exdbsql.schema.base.coercion_rules` under which DDL is logged now."""
@@ -493,6 +500,7 @@ class Replication:
     def close(self) -> None:
         """Leave the cluster. Prepared commits stay on disk, because the next incarnation may receive them."""
         self.node.close()
+        self._builds.close()
         for token in list(self._prepared):
             prepared = self._prepared.pop(token, None)
             if prepared is not None:

@@ -25,6 +25,7 @@ from typing import Any, Final
 from exdbsql.cluster.features import LEVEL_2_DDL, LOWEST_LEVEL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
+from exdbsql.engine.builds.builder import Builder, Builds
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.atomic import copy_of
@@ -34,7 +35,7 @@ from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.old_index_rules import drop_old_values
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.replication import commit_ids, early_data, logged_sequences
+from exdbsql.replication import commit_ids, early_data, logged_sequences, rehearsals
 from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
@@ -150,6 +151,11 @@ class ReplicatedStateMachine:
                 return self._apply_notifying(index, origin, inner, Sent(database, pid, _read_messages(messages)))
             case [str(kind), bytes(token), bytes(ddl), bytes(data)] if kind == _RESOLVED:
                 resolved, rows = ResolvedDdl.from_bytes(ddl), WriteSet.from_bytes(data)
+                if resolved.parts:
+                    parts = self._parts.take(resolved.rehearsal, sum(resolved.parts))
+                    if isinstance(parts, Error):
+                        return parts
+                    resolved = rehearsals.with_parts(resolved, parts)
                 apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
                 return self._apply_ddl(index, origin, token, apply)
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
@@ -199,6 +205,10 @@ class ReplicatedStateMachine:
             return late
         return self._noted(index, token, with_room(partial(apply, self._prepared.pop(token, None))))
 
+    def rehearse(self, plan: bytes, builder: Builder) -> None:
+        """Build what another node's DDL will need (:mod:`exdbsql.replication.rehearsals`). Any thread may call."""
+        with_room(partial(rehearsals.rehearse_plan, self._engine, self._parts, plan, builder))
+
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""
         beside = itertools.chain(self._parts.chunks(), self.named.chunks(), (self._local_write_tokens.chunk(),))
@@ -246,14 +256,15 @@ class ReplicatedStateMachine:
             return [f"the other node's dictionary cannot be read: {error.message}"]
 
 
-def transaction_command(token: bytes, prepared: PreparedCommit) -> bytes:
-    """Encode a prepared commit. `token` identifies it on its origin."""
+def transaction_command(token: bytes, prepared: PreparedCommit, builds: Builds | None = None) -> bytes:
+    """Encode a prepared commit. `token` identifies it on its origin. `builds` knows the parts of its DDL."""
     definitions = prepared.definitions
     if definitions is None:
         return _TRANSACTION + token + prepared.to_bytes()
     if definitions.resolved is None:
         return text_ddl.text_command(token, prepared)
-    return codec.pack([_RESOLVED, token, definitions.resolved.to_bytes(), prepared.to_bytes()])
+    resolved = rehearsals.without_parts(definitions.resolved, {} if builds is None else builds.ahead)
+    return codec.pack([_RESOLVED, token, resolved.to_bytes(), prepared.to_bytes()])
 
 
 def with_notifications(sent: Sent, command: bytes) -> bytes:

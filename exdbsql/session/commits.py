@@ -1,6 +1,7 @@
 """Commits and rolls back a session's transactions."""
 
 import itertools
+from collections.abc import Sequence
 from functools import partial
 from time import perf_counter
 
@@ -10,7 +11,8 @@ from exdbsql.common.cancellation import BUSY
 from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.ddl.resolution import catch_up
-from exdbsql.engine.ddl.table_locks import implied_locks
+from exdbsql.engine.ddl.table_locks import implied_locks, is_concurrent
+from exdbsql.engine.txn.catalogs import Step
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import REPEATABLE_READ, Transaction
@@ -141,8 +143,11 @@ class Committer:
 
     def _commit_any(self, transaction: Transaction) -> None:
         """A transaction with only DDL is executed again after a conflict, so it commits if its statements are valid."""
-        if transaction.catalog is None or not is_repeatable(transaction):
+        if transaction.catalog is None:
             self.commit_transaction(transaction)
+            return
+        if not is_repeatable(transaction):
+            self._commit_ddl(transaction)
             return
         steps = transaction.catalog.steps
         for attempt in itertools.count(1):
@@ -151,15 +156,28 @@ class Committer:
                     self._database.catch_up()
                     transaction = self._in_place_of(transaction)
                     transaction.open_snapshot()
-                    for step in steps:
-                        transaction.execute_ddl(step.statement, step.text)
-                self.commit_transaction(transaction)
+                self._commit_ddl(transaction, steps if attempt > 1 else ())
                 return
             except ConflictError as conflict:
                 if not self._locks.retries(conflict, attempt):
                     raise
             finally:
                 transaction.end()
+
+    def _commit_ddl(self, transaction: Transaction, steps: Sequence[Step] = ()) -> None:
+        """Execute `steps`, rehearse the commit (R15) and commit. Only the last cannot be cancelled."""
+
+        def prepare() -> None:
+            for step in steps:
+                transaction.execute_ddl(step.statement, step.text)
+            self._database.rehearse(transaction)
+
+        try:
+            self._guard.running.run(prepare)
+            self.commit_transaction(transaction)
+        finally:
+            if transaction.builds is not None:
+                transaction.builds.close()
 
     def _in_place_of(self, former: Transaction) -> Transaction:
         transaction = Transaction(self._engine, False, REPEATABLE_READ, former.given_values)
@@ -202,7 +220,8 @@ class Committer:
         if catalog is not None:
             self._database.require_quorum()
             catch_up(self._engine, transaction, catalog)  # the table locks then stop writers only for the rest
-            tables = () if locks.waits else {*implied_locks(catalog.base, catalog.dictionary), *catalog.altered}
+            is_unlocked = locks.waits or all(is_concurrent(step.statement) for step in catalog.steps)
+            tables = () if is_unlocked else {*implied_locks(catalog.base, catalog.dictionary), *catalog.altered}
             locks.lock_catalog(tables)
             if locks.waits and catalog.base is not self._engine.dictionary:
                 rebase(self._engine, transaction, catalog)

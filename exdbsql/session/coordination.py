@@ -107,6 +107,10 @@ class SessionCoordination(SessionLocks):
         self._check_cancelled()
         return result
 
+    def run_cancellable(self, work: Callable[[], object]) -> None:
+        """Run work that a cancellation or a statement limit may interrupt."""
+        self._running.run(work)
+
     def reset(self) -> None:
         """DISCARD ALL."""
         self.advisory_unlock_all()

@@ -48,6 +48,9 @@ class SessionOwner(CommandDatabase, Protocol):
     def commit(self, transaction: Transaction, sync: bool = True, sent: Sent | None = None) -> None:
         """Commit locally or through the replicated log."""
 
+    def rehearse(self, transaction: Transaction) -> None:
+        """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit."""
+
     def supports_level(self, level: int) -> bool:
         """Whether all members are known to support a feature level."""
 

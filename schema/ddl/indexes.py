@@ -18,7 +18,7 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     """What follows CREATE, from [UNIQUE] INDEX on."""
     unique = reader.accept("unique")
     reader.expect("index")
-    reader.accept_new("concurrently")
+    concurrently = reader.accept_new("concurrently")
     if_not_exists = read_if_not_exists(reader)
     name = "" if reader.next_is("on") and not if_not_exists else reader.name("an index name")
     reader.expect("on")
@@ -34,7 +34,9 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     accept_parameters(reader)
     accept_tablespace(reader)
     condition = _read_condition(reader, table)
-    return CreateIndex(IndexDef(name, table, columns, unique, condition, include, nulls_equal), if_not_exists)
+    return CreateIndex(
+        IndexDef(name, table, columns, unique, condition, include, nulls_equal), if_not_exists, concurrently
+    )
 
 
 def _read_columns(reader: TokenReader, table: str) -> tuple[IndexColumn, ...]:

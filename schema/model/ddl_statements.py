@@ -82,10 +82,11 @@ class DropMaterializedView(DropTable):
 
 @dataclass(frozen=True, slots=True)
 class CreateIndex(Statement):
-    """``CREATE INDEX``. An index that was not named has the name ""."""
+    """``CREATE INDEX``. An index that was not named has the name "". `concurrently` selects a weaker table lock."""
 
     index: IndexDef
     if_not_exists: bool = False
+    concurrently: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,57 @@
+"""Builds the tables and indexes of a schema change before its commit, outside the commit lock (R15)."""
+
+from collections.abc import Collection, Iterator, Mapping
+from contextlib import closing, contextmanager
+from typing import Final
+
+from exdbsql.engine.builds.builder import Builder, Builds, Completion
+from exdbsql.engine.ddl.stores import altered_store
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.rebuilds import unique_definitions
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.model.delta import apply_delta
+from exdbsql.schema.model.table import REPLICATED
+
+FEW_ROWS: Final = 5000
+"""Up to this many rows are converted and indexed by the commit itself, unless that takes expressions or sent values."""
+
+
+def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
+    """Whether the commit of a transaction's DDL could keep the commit lock for long, on any node."""
+    for altered in catalog.altered.values():
+        origin, store = altered.origin, altered.store
+        before = {*unique_definitions(origin.definition), *catalog.base.indexes_of(origin.name)}
+        after = {*unique_definitions(store.definition), *catalog.dictionary.indexes_of(store.name)}
+        if altered.is_rewritten or store.shape != origin.shape or not after <= before:
+            is_costly = altered.mapping.has_computed or not all(index.is_plain for index in after)
+            rows_differ = database.in_cluster and origin.kind is not REPLICATED
+            if rows_differ or len(origin.rows) > (0 if is_costly else FEW_ROWS):
+                return True
+    return False
+
+
+@in_own_context
+def rehearse(
+    database: EngineState, resolved: ResolvedDdl, written: Mapping[int, Collection[Key]], builder: Builder
+) -> None:
+    """Ask `builder` for all that `prepare_schema_change` will need. It raises the same errors."""
+    with database.commit_lock:
+        dictionary, stores = database.dictionary, database.tables_by_id
+    made = apply_delta(dictionary, resolved.delta).dictionary
+    for change in resolved.tables:
+        old, table = stores.get(change.table_id), made.table_by_id(change.table_id)
+        if old is not None and table is not None:
+            altered_store(database, old, table, made, change, written.get(table.id, ()), builder)
+
+
+@contextmanager
+def completing(builds: Builds | None) -> Iterator[Builder]:
+    """Yield the builder of a commit, which claims the builds of this node's rehearsal if there was one."""
+    if builds is None:
+        yield Builder()
+    else:
+        with closing(Completion(builds)) as completion:
+            yield completion

@@ -1,0 +1,187 @@
+"""Lets all nodes rehearse a schema change before its entry is proposed (R15).
+
+The origin polls each active member with peer calls, outside the log. A member that does not know the rehearsal receives
+its plan and runs it in a thread. It then follows the commits until the entry claims the builds. The origin proposes the
+entry when all members that answer are ready.
+
+Nothing here can change an outcome. A node that misses the rehearsal builds when it applies the entry.
+"""
+
+import logging
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from time import monotonic, sleep
+from typing import Any, Final
+
+from exdbsql.cluster.host.peer_calls import PeerService
+from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Rehearsal
+from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.errors import Error
+
+log = logging.getLogger("exdbsql.cluster")
+
+POLL_S: Final = 0.02
+SILENCE_S: Final = 3.0
+"""The origin does not wait for a member that has not answered for this long."""
+
+KEPT_S: Final = 30.0
+"""A member discards a rehearsal that the origin has not polled for this long."""
+
+ATTEMPTS: Final = 3
+"""A member receives the plan at most this often. Its rehearsal can fail on rows that a later commit corrects."""
+
+_START: Final = "start builds"
+_POLL: Final = "poll builds"
+_END: Final = "end builds"
+
+
+@dataclass(slots=True)
+class _Job:
+    """One rehearsal on a member. It starts at the log position `starts_at`, and is useless from `ends_at` on."""
+
+    origin: int
+    starts_at: int
+    ends_at: int | None = None
+    polled: float = field(default_factory=monotonic)
+    is_ready: bool = False
+    builds: Builds = field(default_factory=Builds)
+
+
+class BuildService:
+    """A PeerService that runs the rehearsals of other nodes, and passes all other requests to `fallback`.
+
+    Args:
+        engine: the database.
+        prepare: prepares the schema change of a plan with a builder.
+        fallback: the next service.
+    """
+
+    def __init__(self, engine: Engine, prepare: Callable[[bytes, Builder], object], fallback: PeerService) -> None:
+        self._engine, self._prepare, self._fallback = engine, prepare, fallback
+        self._jobs: dict[bytes, _Job] = {}
+
+    def answer(self, node_id: int, arguments: list[Any]) -> Any:
+        """Return whether a rehearsal is ready and its rows done and in total, or None if it is unknown."""
+        match arguments:
+            case [str(kind), bytes(key), int(position), bytes(plan)] if kind == _START:
+                if key not in self._jobs:
+                    job = self._jobs[key] = _Job(node_id, position)
+                    self._engine.rehearsals[key] = job.builds
+                    threading.Thread(target=self._run, args=(key, job, plan), name="exdbsql build", daemon=True).start()
+                return self._state(key)
+            case [str(kind), bytes(key)] if kind == _POLL:
+                return self._state(key)
+            case [str(kind), bytes(key), int(position)] if kind == _END:
+                if (ending := self._jobs.get(key)) is not None:
+                    ending.ends_at = position
+                return None
+        return self._fallback.answer(node_id, arguments)
+
+    def _state(self, key: bytes) -> list[object] | None:
+        job = self._jobs.get(key)
+        if job is None:
+            return None
+        job.polled = monotonic()
+        return [job.is_ready, *(job.builds.progress or ("", 0, 0))[1:]]
+
+    def peer_lost(self, node_id: int) -> None:
+        """Stop the node's unfinished rehearsals. The entry of a finished one may be on its way."""
+        for job in list(self._jobs.values()):
+            if job.origin == node_id and not job.is_ready:
+                job.builds.close()
+        self._fallback.peer_lost(node_id)
+
+    def close(self) -> None:
+        """Stop all rehearsals."""
+        for job in list(self._jobs.values()):
+            job.builds.close()
+
+    def _run(self, key: bytes, job: _Job, plan: bytes) -> None:
+        engine = self._engine
+
+        def check_wanted() -> None:
+            has_ended = job.ends_at is not None and engine.applied_position >= job.ends_at
+            if has_ended or job.builds.is_closed or monotonic() > job.polled + KEPT_S:
+                raise AbandonedError
+
+        try:
+            while engine.applied_position < job.starts_at:
+                check_wanted()
+                sleep(POLL_S)
+            rehearsal = Rehearsal(job.builds, engine.commit_lock, check_wanted)
+            self._prepare(plan, rehearsal)
+            while True:
+                rehearsal.catch_up()
+                job.is_ready = True
+                sleep(POLL_S)
+                check_wanted()
+        except AbandonedError:
+            pass
+        except Error as error:
+            log.debug("a build for node %d failed: %s", job.origin, error.sqlstate)
+        finally:
+            engine.rehearsals.pop(key, None)
+            job.builds.close()
+            del self._jobs[key]
+
+
+@dataclass(slots=True)
+class _Member:
+    """What the origin knows of one member's rehearsal. `state` is its last answer."""
+
+    request: Any = None
+    asked: float = 0.0
+    attempts: int = 0
+    state: Any = None
+
+
+class Announcement:
+    """The origin's side of one rehearsal. One thread at a time may use it.
+
+    Args:
+        node: the cluster node.
+        key: identifies the builds, also in the entry.
+        position: the log position that a member must have applied.
+        plan: the argument of the members' `prepare`.
+    """
+
+    def __init__(self, node: Any, key: bytes, position: int, plan: bytes) -> None:
+        self._node, self._key = node, key
+        self._start: list[object] = [_START, key, position, plan]
+        self._members: dict[int, _Member] = {}
+        self._polled = 0.0
+
+    def keep_alive(self) -> None:
+        """Poll now and then, so that the members keep their builds and a member that returns begins."""
+        if monotonic() > self._polled + SILENCE_S / 10:
+            self.poll()
+
+    def poll(self) -> list[tuple[int, int, int]]:
+        """Ask the members without waiting. Return the node id, rows done and total of each that is still awaited."""
+        awaited, self._polled = [], monotonic()
+        for report in self._node.quorum_report().members:
+            if not report.is_self and report.state == "active":
+                member = self._members.setdefault(report.node_id, _Member())
+                if self._is_awaited(report.node_id, member):
+                    awaited.append((report.node_id, *(member.state or (False, 0, 0))[1:]))
+        return awaited
+
+    def _is_awaited(self, node_id: int, member: _Member) -> bool:
+        if member.request is not None:
+            if not member.request.wait(0):
+                return monotonic() < member.asked + SILENCE_S and not (member.state and member.state[0])
+            result, member.request = member.request.result, None
+            member.state = None if isinstance(result, Exception) else result
+        if member.state is None:
+            if member.attempts == ATTEMPTS:
+                return False
+            member.attempts += 1
+        member.request = self._node.send_to_peer(node_id, self._start if member.state is None else [_POLL, self._key])
+        member.asked = monotonic()
+        return not (member.state and member.state[0])
+
+    def end(self, position: int) -> None:
+        """Tell the members that no entry after `position` needs the builds."""
+        for node_id in self._members:
+            self._node.send_to_peer(node_id, [_END, self._key, position])

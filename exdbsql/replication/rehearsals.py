@@ -1,0 +1,181 @@
+"""Prepares the commit of DDL on large tables, so that the commit itself is short on every node (R15).
+
+1. The origin resolves the DDL, and appends its computed values to the log as parts (:mod:`.early_data`).
+2. It announces the rest as a *plan* (:mod:`.peer_builds`), and all nodes rehearse it (:mod:`exdbsql.engine.builds`).
+3. The entry names the rehearsal, and says how many chunks of computed values each table has in the parts.
+
+A standalone database only rehearses.
+"""
+
+import secrets
+from collections.abc import Collection, Mapping
+from dataclasses import replace
+from functools import partial
+from time import monotonic, sleep
+from typing import Any, Final
+
+from exdbsql.common.workers import blocking
+from exdbsql.engine.builds.builder import Builder, Builds, Rehearsal
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.rehearsal import needs_rehearsal, rehearse
+from exdbsql.engine.ddl.resolution import resolve
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.computed_values import ComputedValues
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.replication import early_data
+from exdbsql.replication.peer_builds import POLL_S, Announcement
+from exdbsql.schema.errors import ConflictError, Error, ProtocolError
+from exdbsql.schema.types.codec import pack, unpack_tuples
+
+WAITING_PARTS: Final = 2
+"""Other commits queue behind at most this many parts."""
+
+MOST_WRITTEN: Final = 100_000
+PLAN_BYTES: Final = 4 << 20
+"""A plan lists the keys that its transaction writes in rewritten tables. Above these limits it is not announced."""
+
+Ahead = Mapping[int, list[bytes]]
+"""By table id, the chunks of computed values that the log has as parts."""
+
+
+def rehearse_commit(engine: Engine, transaction: Transaction, node: Any = None, prefix: bytes = b"") -> None:
+    """Rehearse a transaction's DDL if that is needed and not done yet. The caller closes `transaction.builds` later.
+
+    Args:
+        engine: the database.
+        transaction: about to commit.
+        node: the cluster node, or None.
+        prefix: the node's prefix for the tokens of parts.
+
+    Raises:
+        IntegrityError, DataError: committed rows do not fit.
+    """
+    catalog = transaction.catalog
+    if catalog is None or not needs_rehearsal(engine, catalog) or (builds := transaction.own_builds()).key:
+        return
+    builds.key = prefix + secrets.token_bytes(8)
+    builds.on_close.append(partial(engine.rehearsals.pop, builds.key, None))
+    engine.rehearsals[builds.key] = builds
+    try:
+        resolved = resolve(engine, transaction, catalog)
+        rewritten = {change.table_id for change in resolved.tables if change.mapping is not None}
+        written = {s.definition.id: writes for s, writes in changes_of(transaction) if s.definition.id in rewritten}
+        announcement = None if node is None else _announce(engine, node, builds, resolved, written)
+        rehearsal = Rehearsal(builds, engine.commit_lock, announcement.keep_alive if announcement else lambda: None)
+        rehearse(engine, resolved, written, rehearsal)
+        rehearsal.catch_up()
+        if announcement is not None:
+            _wait_for_members(announcement, rehearsal, builds)
+    except ConflictError:  # the commit follows other DDL first, and then decides
+        pass
+    finally:
+        builds.progress = None
+
+
+def _announce(
+    engine: Engine, node: Any, builds: Builds, resolved: ResolvedDdl, written: Mapping[int, Collection[Key]]
+) -> Announcement | None:
+    builds.ahead = send_values(node, builds, resolved)
+    if (
+        sum(map(len, written.values())) > MOST_WRITTEN
+        or len(plan := plan_of(resolved, builds.ahead, written)) > PLAN_BYTES
+    ):
+        return None
+    announcement = Announcement(node, builds.key, engine.applied_position, plan)
+    builds.on_close.append(lambda: announcement.end(engine.applied_position))
+    announcement.poll()
+    return announcement
+
+
+def _wait_for_members(announcement: Announcement, rehearsal: Rehearsal, builds: Builds) -> None:
+    began = monotonic()
+    with blocking():
+        while awaited := announcement.poll():
+            node_id, done, total = awaited[0]
+            sleep(min(POLL_S, POLL_S / 20 + monotonic() - began))
+            rehearsal.catch_up()
+            builds.progress = f"waiting for node {node_id}", done, total
+
+
+def send_values(sender: early_data.Sender, builds: Builds, resolved: ResolvedDdl) -> Ahead:
+    """Append the computed values to the log, and wait until they are applied. The entry carries the others."""
+    ahead: dict[int, list[bytes]] = {}
+    sendings: list[early_data.Sending] = []
+    size = 0
+    for change in resolved.tables:
+        chunks = _chunks_of(change)
+        for number, chunk in enumerate(chunks):
+            if (size := size + len(chunk)) > early_data.SENT_BYTES:
+                break
+            if not sendings:
+                builds.on_close.append(partial(sender.send_ahead, pack([early_data.DROP, builds.key])))
+            elif len(sendings) >= WAITING_PARTS and not _has_arrived(sendings[-WAITING_PARTS]):
+                return {}
+            sendings.append(sender.send_ahead(pack([early_data.PART, builds.key, chunk])))
+            ahead.setdefault(change.table_id, []).append(chunk)
+            builds.progress = "sending new values", *_in_rows(change, number, len(chunks))
+    return ahead if all(map(_has_arrived, sendings)) else {}
+
+
+def _in_rows(change: TableChange, done: int, total: int) -> tuple[int, int]:
+    rows = 0 if change.mapping is None else len(change.mapping.computed.by_key())
+    return rows * done // total, rows
+
+
+def _has_arrived(sending: early_data.Sending) -> bool:
+    while not sending.wait(POLL_S):  # a cancellation arrives only between the calls
+        pass
+    return not isinstance(sending.result, Exception)
+
+
+def _chunks_of(change: TableChange) -> list[bytes]:
+    return [] if change.mapping is None else change.mapping.computed.chunks()
+
+
+def _with_chunks(change: TableChange, chunks: list[bytes]) -> TableChange:
+    mapping = change.mapping
+    return change if mapping is None else replace(change, mapping=replace(mapping, computed=ComputedValues(chunks)))
+
+
+def without_parts(resolved: ResolvedDdl, ahead: Ahead) -> ResolvedDdl:
+    """Leave out the chunks that went ahead. If one table's values have been computed anew, all chunks stay."""
+    sent = [ahead.get(change.table_id, []) for change in resolved.tables]
+    pairs = list(zip(resolved.tables, sent, strict=True))
+    is_complete = sum(map(len, sent)) == sum(map(len, ahead.values()))
+    if not ahead or not is_complete or any(_chunks_of(change)[: len(chunks)] != chunks for change, chunks in pairs):
+        return resolved
+    tables = tuple(_with_chunks(change, _chunks_of(change)[len(chunks) :]) for change, chunks in pairs)
+    return replace(resolved, tables=tables, parts=tuple(map(len, sent)))
+
+
+def with_parts(resolved: ResolvedDdl, parts: list[bytes]) -> ResolvedDdl:
+    """The inverse of `without_parts`. Raises ProtocolError."""
+    if len(resolved.parts) != len(resolved.tables):
+        raise ProtocolError("the parts do not match the tables of a schema change")
+    tables, start = [], 0
+    for change, count in zip(resolved.tables, resolved.parts, strict=True):
+        tables.append(_with_chunks(change, parts[start : start + count] + _chunks_of(change)))
+        start += count
+    return replace(resolved, tables=tuple(tables), parts=())
+
+
+def plan_of(resolved: ResolvedDdl, ahead: Ahead, written: Mapping[int, Collection[Key]]) -> bytes:
+    """Encode what another node needs for its rehearsal."""
+    return pack([without_parts(resolved, ahead).to_bytes(), [[one, list(keys)] for one, keys in written.items()]])
+
+
+def rehearse_plan(engine: Engine, parts: early_data.Parts, plan: bytes, builder: Builder) -> None:
+    """Rehearse the result of `plan_of`. Raises the errors of `rehearse`, and ProtocolError."""
+    try:
+        data, keys = unpack_tuples(plan)
+        resolved, written = ResolvedDdl.from_bytes(data), {one: frozenset(some) for one, some in keys}
+    except (TypeError, ValueError) as problem:
+        raise ProtocolError(f"invalid plan of a build: {problem}") from problem
+    if resolved.parts:
+        chunks = parts.get(resolved.rehearsal, sum(resolved.parts))
+        if isinstance(chunks, Error):
+            raise chunks
+        resolved = with_parts(resolved, chunks)
+    rehearse(engine, resolved, written, builder)
