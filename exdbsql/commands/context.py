@@ -106,8 +106,8 @@ class CommandCoordination(Protocol):
 
     waits: bool
 
-    def run_cancellable(self, work: Callable[[], object]) -> None:
-        """Run work that a cancellation or a statement limit may interrupt."""
+    def run_ddl(self, transaction: Transaction, work: Callable[[], object]) -> None:
+        """Run the row work of a transaction's DDL. A cancellation or a statement limit may interrupt it."""
 
     @property
     def meets_locks(self) -> bool:

@@ -79,7 +79,7 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
 def _cancellably(session: CommandSession, work: Callable[[Transaction], None], transaction: Transaction) -> None:
     before = transaction.catalog, transaction.temporary, dict(transaction.by_table)
     try:
-        session.coordination.run_cancellable(partial(work, transaction))
+        session.coordination.run_ddl(transaction, partial(work, transaction))
     except OperationalError:  # a cancellation can arrive after the statement has taken effect
         transaction.catalog, transaction.temporary, transaction.by_table = before
         raise

@@ -173,7 +173,7 @@ class Committer:
             self._database.rehearse(transaction)
 
         try:
-            self._guard.running.run(prepare)
+            self._locks.run_ddl(transaction, prepare)
             self.commit_transaction(transaction)
         finally:
             if transaction.builds is not None:

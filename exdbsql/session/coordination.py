@@ -57,6 +57,7 @@ class SessionCoordination(SessionLocks):
 
     Attributes:
         advisory: how often the session has taken each session-level advisory lock, by key and mode.
+        defining: the transaction whose DDL is running, for progress reports.
         database_name: the scope of advisory keys and channels. It is empty for the default database.
         end_session: ends the session with an error, from any thread.
     """
@@ -67,6 +68,7 @@ class SessionCoordination(SessionLocks):
         super().__init__(database.locks, database.engine, running, SessionNotifications(database.broker))
         self.advisory: Counter[tuple[Hashable, int]] = Counter()
         self.database = database
+        self.defining: Transaction | None = None
         self.end_session: Callable[[Error], None] = lambda error: None
         self._watch: AdvisoryWatch | None = None
         self._settings = settings
@@ -107,9 +109,13 @@ class SessionCoordination(SessionLocks):
         self._check_cancelled()
         return result
 
-    def run_cancellable(self, work: Callable[[], object]) -> None:
-        """Run work that a cancellation or a statement limit may interrupt."""
-        self._running.run(work)
+    def run_ddl(self, transaction: Transaction, work: Callable[[], object]) -> None:
+        """Run the row work of a transaction's DDL. A cancellation or a statement limit may interrupt it."""
+        self.defining = transaction
+        try:
+            self._running.run(work)
+        finally:
+            self.defining = None
 
     def reset(self) -> None:
         """DISCARD ALL."""

@@ -35,6 +35,17 @@ class StatisticsViews:
         """``exdb_status()``."""
         return json.dumps(asdict(database_status(self._database, self._user)))
 
+    def ddl_progress(self) -> Rows:
+        """``exdb_ddl_progress()``: the running DDL of the sessions whose statements the user may see."""
+        access = self._database.engine.dictionary.access
+        for other in self._database.sessions():
+            transaction = other.coordination.defining
+            progress = transaction and transaction.builds and transaction.builds.progress
+            if progress and access.is_member(self._user, other.login_name, inherited=True):
+                yield dict(
+                    zip(("pid", "phase", "rows_done", "rows_total"), (other.activity.pid, *progress), strict=True)
+                )
+
     def start_time(self) -> datetime:
         """When the database was opened."""
         return datetime.fromtimestamp(self._statistics.started_at, UTC)

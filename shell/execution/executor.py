@@ -19,8 +19,8 @@ from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostErro
 from exdbsql.shell.connection.words import interpolate, variables_of, words
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 from exdbsql.shell.execution.copying import run_stream_copy, stream_copy
-from exdbsql.shell.execution.exchange_progress import run_exchange, shows_progress
 from exdbsql.shell.execution.local_times import in_local_time
+from exdbsql.shell.execution.progress import run_with_progress, shows_progress
 from exdbsql.shell.render.formats import render
 from exdbsql.shell.render.messages import error_text
 from exdbsql.shell.render.settings import HUMAN_FORMATS
@@ -115,7 +115,7 @@ def execute(context: Context, sql: str) -> Result:
     if was_lost and context.interactive:
         context.output.complain(f"Reconnected to {context.link.target}.")
     if shows_progress(context.link, sql):
-        return run_exchange(context.link, sql)
+        return run_with_progress(context.link, sql, params)
     copy = stream_copy(sql)
     return context.link.execute(sql, params) if copy is None else run_stream_copy(context, copy, sql)
 

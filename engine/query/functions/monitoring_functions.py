@@ -70,6 +70,7 @@ _PREPARED: Final = _columns(
     *(("name statement", TEXT), ("prepare_time", TIMESTAMPTZ), ("parameter_types", array_of(TEXT))),
     *(("from_sql", BOOLEAN), ("generic_plans custom_plans", BIGINT)),
 )
+_DDL_PROGRESS: Final = _columns(("pid", INTEGER), ("phase", TEXT), ("rows_done rows_total", BIGINT))
 _MEMBERS: Final = _columns(("node", INTEGER), ("address problem", TEXT))
 _SEGMENT_ROWS: Final = _columns(("count", INTEGER), ("keys dots data", BYTEA))
 _SEGMENT_CHANGES: Final = _columns(("vector", BYTEA), ("position", INTEGER), ("key", TEXT))
@@ -109,6 +110,7 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, 
 
 
 FUNCTIONS: Final = [
+    _function("exdb_ddl_progress", (), _DDL_PROGRESS, "views.ddl_progress"),
     _function("exdb_members", (), _MEMBERS, "segments.members"),
     _function("exdb_segment", (TEXT,), JSON, "segments.describe"),
     _function("exdb_segment_changes", (TEXT, TEXT, BYTEA, BYTEA), _SEGMENT_CHANGES, "segments.changes"),

@@ -11,7 +11,7 @@ from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.schema.base.steps import BLOCKED
 from exdbsql.server.service import SqlService
 from exdbsql.shell.connection.targets import link_to
-from exdbsql.shell.execution import exchange_progress
+from exdbsql.shell.execution import progress
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
@@ -72,14 +72,14 @@ def test_the_shell_reports_the_progress_of_a_remote_node(tmp_path, monkeypatch):
     def bar(label, delay):
         yield lambda done, total: reports.append((label, done, total))
 
-    monkeypatch.setattr(exchange_progress, "progress_bar", bar)
+    monkeypatch.setattr(progress, "progress_bar", bar)
     with paused(tmp_path, monkeypatch, "_install") as (made, pool, resume):
         service = SqlService(made.databases[0], Address("127.0.0.1", 0))
         service.start()
         try:
             with closing(link_to(str(service.address))) as link:
                 link.open()
-                running = pool.submit(exchange_progress.run_exchange, link, "SCATTER x TO 1")
+                running = pool.submit(progress.run_with_progress, link, "SCATTER x TO 1")
                 eventually(lambda: ("applying", 1000, 3000) in reports)
                 resume.set()
                 assert list(running.result(DEADLINE_S).rows) == [("x", 0, 1, 3000)]
