@@ -2,6 +2,7 @@
 
 import threading
 from collections.abc import Callable, Iterator
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -9,6 +10,7 @@ import pytest
 from exdbsql.api import load_dictionary
 from exdbsql.client.remote_session import connect_remote
 from exdbsql.cluster.state_machine import Origin
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.address import Address
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
@@ -145,6 +147,15 @@ class ModelNode:
 
     def ask(self, command: bytes) -> object:
         return self.submit(command)
+
+    def send_ahead(self, command: bytes) -> Call:
+        sending = Call()
+        sending.settle(self.submit(command))
+        return sending
+
+    def quorum_report(self) -> SimpleNamespace:
+        """No other member is active, so these nodes build at the entry."""
+        return SimpleNamespace(members=())
 
     def read_mark(self) -> None:
         self.require_quorum()
