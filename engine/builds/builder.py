@@ -22,6 +22,7 @@ from exdbsql.engine.builds.index_build import IndexBuild
 from exdbsql.engine.builds.table_build import Conversion, TableBuild
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import Error
 
@@ -237,6 +238,7 @@ class Rehearsal(Builder):
         self._run_pass(kept)
         return cast(B, kept.build)
 
+    @in_own_context
     def _run_pass(self, kept: _Kept) -> None:
         builds = self._builds
         with self._commit_lock, builds.lock:

@@ -231,9 +231,14 @@ class _Kept:
 
 
 class Parts:
-    """The applied parts by token. They belong to the replicated state (R2, deterministic certification)."""
+    """The applied parts by token. They belong to the replicated state (R2, deterministic certification).
+
+    Attributes:
+        position: of the last part that was added.
+    """
 
     def __init__(self) -> None:
+        self.position = 0
         self._kept: OrderedDict[bytes, _Kept] = OrderedDict()
         self._bytes = 0
 
@@ -249,6 +254,7 @@ class Parts:
         kept.position = position
         kept.data.append(data)
         self._bytes += len(data)
+        self.position = position
         self._kept.move_to_end(token)
         while self._kept:
             oldest, first = next(iter(self._kept.items()))
@@ -306,6 +312,7 @@ class Parts:
                 kept = made._kept.setdefault(token, _Kept(position, []))
                 kept.data.append(data)
                 made._bytes += len(data)
+                made.position = max(made.position, position)
         except (ValueError, TypeError, StopIteration) as problem:
             raise ProtocolError(f"invalid snapshot: {problem}") from problem
         return made

@@ -9,10 +9,9 @@ Nothing here can change an outcome. A node that misses the rehearsal builds when
 
 import logging
 import threading
-from collections.abc import Callable
 from dataclasses import dataclass, field
 from time import monotonic, sleep
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Rehearsal
@@ -36,6 +35,19 @@ _POLL: Final = "poll builds"
 _END: Final = "end builds"
 
 
+class AppliedLog(Protocol):
+    """The state machine of a node."""
+
+    @property
+    def position(self) -> int:
+        """How far it has applied the log."""
+        ...
+
+    def rehearse(self, plan: bytes, builder: Builder) -> None:
+        """Ask `builder` for all that a plan needs."""
+        ...
+
+
 @dataclass(slots=True)
 class _Job:
     """One rehearsal on a member. It starts at the log position `starts_at`, and is useless from `ends_at` on."""
@@ -53,12 +65,12 @@ class BuildService:
 
     Args:
         engine: the database.
-        prepare: prepares the schema change of a plan with a builder.
+        applied: its state machine.
         fallback: the next service.
     """
 
-    def __init__(self, engine: Engine, prepare: Callable[[bytes, Builder], object], fallback: PeerService) -> None:
-        self._engine, self._prepare, self._fallback = engine, prepare, fallback
+    def __init__(self, engine: Engine, applied: AppliedLog, fallback: PeerService) -> None:
+        self._engine, self._applied, self._fallback = engine, applied, fallback
         self._jobs: dict[bytes, _Job] = {}
 
     def answer(self, node_id: int, arguments: list[Any]) -> Any:
@@ -101,16 +113,16 @@ class BuildService:
         engine = self._engine
 
         def check_wanted() -> None:
-            has_ended = job.ends_at is not None and engine.applied_position >= job.ends_at
+            has_ended = job.ends_at is not None and self._applied.position >= job.ends_at
             if has_ended or job.builds.is_closed or monotonic() > job.polled + KEPT_S:
                 raise AbandonedError
 
         try:
-            while engine.applied_position < job.starts_at:
+            while self._applied.position < job.starts_at:
                 check_wanted()
                 sleep(POLL_S)
             rehearsal = Rehearsal(job.builds, engine.commit_lock, check_wanted)
-            self._prepare(plan, rehearsal)
+            self._applied.rehearse(plan, rehearsal)
             while True:
                 rehearsal.catch_up()
                 job.is_ready = True
@@ -118,8 +130,8 @@ class BuildService:
                 check_wanted()
         except AbandonedError:
             pass
-        except Error as error:
-            log.debug("a build for node %d failed: %s", job.origin, error.sqlstate)
+        except (Error, RecursionError, MemoryError) as error:
+            log.debug("a build for node %d failed: %s", job.origin, type(error).__name__)
         finally:
             engine.rehearsals.pop(key, None)
             job.builds.close()
@@ -143,7 +155,7 @@ class Announcement:
         node: the cluster node.
         key: identifies the builds, also in the entry.
         position: the log position that a member must have applied.
-        plan: the argument of the members' `prepare`.
+        plan: the argument of the members' `rehearse`.
     """
 
     def __init__(self, node: Any, key: bytes, position: int, plan: bytes) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 from functools import partial
 from time import monotonic, sleep
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from exdbsql.common.workers import blocking
 from exdbsql.engine.builds.builder import Builder, Builds, Rehearsal
@@ -25,9 +25,12 @@ from exdbsql.engine.txn.computed_values import ComputedValues
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import early_data
-from exdbsql.replication.peer_builds import POLL_S, Announcement
+from exdbsql.replication.peer_builds import POLL_S, Announcement, AppliedLog
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
+
+ENTRY_BYTES: Final = 16 << 10
+"""Computed values up to this size travel in the entry."""
 
 WAITING_PARTS: Final = 2
 """Other commits queue behind at most this many parts."""
@@ -40,14 +43,16 @@ Ahead = Mapping[int, list[bytes]]
 """By table id, the chunks of computed values that the log has as parts."""
 
 
-def rehearse_commit(engine: Engine, transaction: Transaction, node: Any = None, prefix: bytes = b"") -> None:
-    """Rehearse a transaction's DDL if that is needed and not done yet. The caller closes `transaction.builds` later.
+class Peers(NamedTuple):
+    """The origin's way to the other members: its cluster node, its state machine and its prefix for tokens of parts."""
 
-    Args:
-        engine: the database.
-        transaction: about to commit.
-        node: the cluster node, or None.
-        prefix: the node's prefix for the tokens of parts.
+    node: Any
+    log: AppliedLog
+    prefix: bytes
+
+
+def rehearse_commit(engine: Engine, transaction: Transaction, peers: Peers | None = None) -> None:
+    """Rehearse a transaction's DDL if that is needed and not done yet. The caller closes `transaction.builds` later.
 
     Raises:
         IntegrityError, DataError: committed rows do not fit.
@@ -55,14 +60,14 @@ def rehearse_commit(engine: Engine, transaction: Transaction, node: Any = None, 
     catalog = transaction.catalog
     if catalog is None or not needs_rehearsal(engine, catalog) or (builds := transaction.own_builds()).key:
         return
-    builds.key = prefix + secrets.token_bytes(8)
+    builds.key = (peers.prefix if peers else b"") + secrets.token_bytes(8)
     builds.on_close.append(partial(engine.rehearsals.pop, builds.key, None))
     engine.rehearsals[builds.key] = builds
     try:
         resolved = resolve(engine, transaction, catalog)
         rewritten = {change.table_id for change in resolved.tables if change.mapping is not None}
         written = {s.definition.id: writes for s, writes in changes_of(transaction) if s.definition.id in rewritten}
-        announcement = None if node is None else _announce(engine, node, builds, resolved, written)
+        announcement = None if peers is None else _announce(peers, builds, resolved, written)
         rehearsal = Rehearsal(builds, engine.commit_lock, announcement.keep_alive if announcement else lambda: None)
         rehearse(engine, resolved, written, rehearsal)
         rehearsal.catch_up()
@@ -75,16 +80,16 @@ def rehearse_commit(engine: Engine, transaction: Transaction, node: Any = None, 
 
 
 def _announce(
-    engine: Engine, node: Any, builds: Builds, resolved: ResolvedDdl, written: Mapping[int, Collection[Key]]
+    peers: Peers, builds: Builds, resolved: ResolvedDdl, written: Mapping[int, Collection[Key]]
 ) -> Announcement | None:
-    builds.ahead = send_values(node, builds, resolved)
+    builds.ahead = send_values(peers.node, builds, resolved)
     if (
         sum(map(len, written.values())) > MOST_WRITTEN
         or len(plan := plan_of(resolved, builds.ahead, written)) > PLAN_BYTES
     ):
         return None
-    announcement = Announcement(node, builds.key, engine.applied_position, plan)
-    builds.on_close.append(lambda: announcement.end(engine.applied_position))
+    announcement = Announcement(peers.node, builds.key, peers.log.position, plan)
+    builds.on_close.append(lambda: announcement.end(peers.log.position))
     announcement.poll()
     return announcement
 
@@ -104,6 +109,8 @@ def send_values(sender: early_data.Sender, builds: Builds, resolved: ResolvedDdl
     ahead: dict[int, list[bytes]] = {}
     sendings: list[early_data.Sending] = []
     size = 0
+    if sum(len(chunk) for change in resolved.tables for chunk in _chunks_of(change)) <= ENTRY_BYTES:
+        return ahead
     for change in resolved.tables:
         chunks = _chunks_of(change)
         for number, chunk in enumerate(chunks):

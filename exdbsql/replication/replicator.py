@@ -43,7 +43,7 @@ from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.peer_builds import BuildService
-from exdbsql.replication.rehearsals import rehearse_commit
+from exdbsql.replication.rehearsals import Peers, rehearse_commit
 from exdbsql.replication.sql_addresses import SqlAddresses
 from exdbsql.replication.state_machine import (
     ReplicatedStateMachine,
@@ -109,7 +109,7 @@ class Replication:
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
         self._part_prefix = early_data.new_token_prefix(node_id)
-        self._builds = BuildService(engine, self.log.rehearse, self.log.backup_marks)
+        self._builds = BuildService(engine, self.log, self.log.backup_marks)
         self.sql_addresses = SqlAddresses(self._builds)
         engine.sequence_log = LoggedSequences(engine.sequences, self._ask)
         engine.enter_cluster(node_id, secrets.randbits(32))
@@ -344,7 +344,7 @@ class Replication:
     def rehearse(self, transaction: Transaction) -> None:
         """See `rehearse_commit`. Below feature level 2, each node builds when it applies the entry."""
         if self._detachment is None and self.node.feature_level >= LEVEL_2_DDL:
-            rehearse_commit(self._engine, transaction, self.node, self._part_prefix)
+            rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
 
     def ddl_rules(self) -> int:
         """The version of :mod:`exdbsql.schema.base.coercion_rules` under which DDL is logged now."""

@@ -205,9 +205,14 @@ class ReplicatedStateMachine:
             return late
         return self._noted(index, token, with_room(partial(apply, self._prepared.pop(token, None))))
 
+    @property
+    def position(self) -> int:
+        """The log position of the last applied commit or part."""
+        return max(self._engine.applied_position, self._parts.position)
+
     def rehearse(self, plan: bytes, builder: Builder) -> None:
         """Build what another node's DDL will need (:mod:`exdbsql.replication.rehearsals`). Any thread may call."""
-        with_room(partial(rehearsals.rehearse_plan, self._engine, self._parts, plan, builder))
+        rehearsals.rehearse_plan(self._engine, self._parts, plan, builder)
 
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""

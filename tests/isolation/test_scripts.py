@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from itertools import cycle
 from pathlib import Path
 from threading import Thread
-from types import ModuleType
+from types import ModuleType, SimpleNamespace
 from typing import Any
 
 import pytest
@@ -16,6 +16,7 @@ import pytest
 import exdbsql as exdb
 from exdbsql import api
 from exdbsql.cluster.state_machine import Origin
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
@@ -95,6 +96,15 @@ class ModelNode:
 
     def ask(self, command: bytes) -> object:
         return self.submit(command)
+
+    def send_ahead(self, command: bytes) -> Call:
+        sending = Call()
+        sending.settle(self.submit(command))
+        return sending
+
+    def quorum_report(self) -> SimpleNamespace:
+        """No other member is active, so these nodes build at the entry."""
+        return SimpleNamespace(members=())
 
     def read_mark(self) -> None:
         self.catch_up()

@@ -1,0 +1,293 @@
+"""DDL on a large table: its builds run beside commits on every node, can be cancelled, and leave nothing behind (R15)."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+
+import pytest
+
+from exdbsql.common.address import Address
+from exdbsql.engine.builds import builder
+from exdbsql.engine.builds.build import Build
+from exdbsql.engine.ddl import altered_rows, rehearsal
+from exdbsql.replication import peer_builds, rehearsals
+from exdbsql.schema.errors import Error
+from exdbsql.server.service import SqlService
+from exdbsql.shell.connection.targets import link_to
+from exdbsql.shell.execution import progress
+from waiting import DEADLINE_S, eventually
+
+from ..real_nodes import nodes
+
+pytestmark = pytest.mark.patches
+
+ROWS = 300
+SCHEMA = "CREATE TABLE other (id serial PRIMARY KEY)"
+LARGE = (
+    "DROP TABLE IF EXISTS large",
+    "CREATE TABLE large (id integer PRIMARY KEY, n integer, name text UNIQUE)",
+    f"INSERT INTO large SELECT i, i, 'name ' || i FROM generate_series(1, {ROWS}) AS i",
+)
+CHANGES = (
+    "CREATE INDEX ON large (n)",
+    "CREATE UNIQUE INDEX ON large (upper(name)) WHERE n > 0",
+    "ALTER TABLE large ADD c integer DEFAULT 7",
+    "ALTER TABLE large ADD c float8 DEFAULT random()",
+    "ALTER TABLE large ADD c serial UNIQUE",
+    "ALTER TABLE large ALTER n TYPE text",
+    "ALTER TABLE large ALTER id TYPE bigint",
+    "ALTER TABLE large ALTER n TYPE integer USING n + 1",
+    "ALTER TABLE large ALTER n SET NOT NULL, ADD CHECK (n > 0), ADD UNIQUE (n)",
+)
+
+
+class Gate:
+    """Holds builds between two steps, and counts the rows of first passes."""
+
+    def __init__(self, monkeypatch):
+        self.is_open = threading.Event()
+        self.is_open.set()
+        self.holds = lambda: True
+        self.held = set()
+        self.unrehearsed = self.started = 0
+        begin_pass, run_pass = Build.begin_pass, builder.Rehearsal._run_pass
+
+        def counting(build, *, follows=True):
+            if build._journal is None and len(build.source.rows) > ROWS // 2:
+                self.started += 1
+                self.unrehearsed += not follows
+            begin_pass(build, follows=follows)
+
+        def holding(running, kept):
+            between_steps = running._between_steps
+
+            def wait():
+                between_steps()
+                while self.holds() and not self.is_open.wait(0.005):
+                    self.held.add(threading.get_ident())
+                    between_steps()
+
+            running._between_steps = wait
+            try:
+                run_pass(running, kept)
+            finally:
+                running._between_steps = between_steps
+
+        monkeypatch.setattr(Build, "begin_pass", counting)
+        monkeypatch.setattr(builder.Rehearsal, "_run_pass", holding)
+
+    def hold_members(self):
+        self.holds = lambda: threading.current_thread().name == "exdbsql build"
+        self.is_open.clear()
+
+
+@pytest.fixture
+def gate(monkeypatch):
+    for module in (rehearsal, altered_rows):
+        monkeypatch.setattr(module, "FEW_ROWS", 10)
+    monkeypatch.setattr(rehearsals, "ENTRY_BYTES", 0)
+    monkeypatch.setattr(peer_builds, "SILENCE_S", DEADLINE_S)
+    made = Gate(monkeypatch)
+    yield made
+    made.is_open.set()
+
+
+@pytest.fixture
+def pool(gate):
+    with ThreadPoolExecutor() as made:
+        yield made
+        gate.is_open.set()
+
+
+@pytest.fixture(scope="module")
+def three(tmp_path_factory):
+    with nodes(tmp_path_factory.mktemp("nodes"), (1, 1, 1), SCHEMA) as made:
+        yield made
+
+
+def connect(made, node_id):
+    con = made.connect(node_id)
+    con.execute("SET synchronous_commit = 'all'")
+    con.execute("SET row_locks = wait")
+    con.execute("SET default_transaction_isolation = 'read committed'")
+    return con
+
+
+@pytest.fixture
+def cons(three):
+    made = [connect(three, node_id) for node_id in range(3)]
+    for statement in LARGE:
+        made[0].execute(statement)
+    yield made
+    for con in made:
+        con.close()
+
+
+def rows_of(con):
+    con.session.engine.tables["large"].check()
+    return con.execute("SELECT * FROM large ORDER BY id").fetchall()
+
+
+def nothing_is_left(con):
+    engine, replication = con.session.engine, con.session.coordination.database.replication
+    kept = replication is not None and (replication._builds._jobs or len(replication.log._parts))
+    return not (kept or engine.rehearsals or engine.tables["large"].journals)
+
+
+def phases(con):
+    return [row[0] for row in con.execute("SELECT phase FROM exdb_ddl_progress()").fetchall()]
+
+
+def in_block(con, statement):
+    con.execute("BEGIN")
+    con.execute(statement)
+    con.execute("COMMIT")
+
+
+@pytest.mark.parametrize("statement", CHANGES)
+def test_all_nodes_build_before_the_entry_while_others_commit(cons, gate, pool, statement):
+    origin = cons[1]
+    gate.hold_members()
+    running = pool.submit(in_block, origin, statement) if len(statement) % 2 else pool.submit(origin.execute, statement)
+    eventually(lambda: len(gate.held) == 2 or running.done())
+    gate.unrehearsed = 0  # the statement itself may check an index, under no lock
+    for con in (cons[0], cons[2]):
+        con.execute("INSERT INTO other DEFAULT VALUES")
+    assert not running.done()
+    gate.is_open.set()
+    running.result(DEADLINE_S)
+    assert gate.unrehearsed == 0
+    assert rows_of(cons[0]) == rows_of(origin) == rows_of(cons[2]) and len(rows_of(origin)) == ROWS
+    eventually(lambda: all(map(nothing_is_left, cons)))
+
+
+def test_each_node_builds_an_index_once(cons, gate):
+    in_block(cons[0], "CREATE UNIQUE INDEX ON large (n)")
+    assert gate.started == 3
+
+
+def test_concurrently_admits_writers(cons, gate, pool):
+    gate.is_open.clear()
+    running = pool.submit(cons[0].execute, "CREATE UNIQUE INDEX CONCURRENTLY i ON large (n)")
+    eventually(lambda: gate.held)
+    cons[1].execute("UPDATE large SET n = -n WHERE id <= 20")
+    cons[2].execute("DELETE FROM large WHERE id = 1")
+    gate.is_open.set()
+    running.result(DEADLINE_S)
+    assert gate.unrehearsed == 0
+    for con in cons:
+        assert len(rows_of(con)) == ROWS - 1
+        assert con.execute("SELECT id FROM large WHERE n < -18 ORDER BY n").fetchall() == [(20,), (19,)]
+
+
+def test_a_duplicate_that_arrives_meanwhile_fails_the_index(cons, gate, pool):
+    gate.hold_members()
+    running = pool.submit(cons[0].execute, "CREATE UNIQUE INDEX CONCURRENTLY i ON large (n)")
+    eventually(lambda: gate.held)
+    cons[1].execute("INSERT INTO large VALUES (0, 5)")
+    assert running.exception(DEADLINE_S).sqlstate == "23505"
+    eventually(lambda: all(map(nothing_is_left, cons)))
+    assert not any("i" in con.session.engine.dictionary.indexes for con in cons)
+
+
+@pytest.mark.parametrize("run", [lambda con, statement: con.execute(statement), in_block])
+def test_a_cancelled_rewrite_leaves_nothing_on_any_node(cons, three, gate, pool, run):
+    before = rows_of(cons[0])
+    gate.hold_members()
+    running = pool.submit(run, cons[0], "ALTER TABLE large ALTER n TYPE text")
+    with three.connect(0) as watcher:
+        eventually(lambda: phases(watcher) == ["waiting for node 1"])
+        cons[0].cancel()
+        assert running.exception(DEADLINE_S).sqlstate == "57014"
+        assert phases(watcher) == []
+    eventually(lambda: all(map(nothing_is_left, cons)))
+    cons[1].execute("UPDATE large SET n = n WHERE id = 1")
+    assert all(rows_of(con) == before for con in cons)
+
+
+def test_members_give_up_when_the_origin_dies_and_a_lost_member_is_not_awaited(tmp_path, gate, pool):
+    with nodes(tmp_path, (1, 1, 1), SCHEMA, is_disk=True) as made:
+        cons = [connect(made, node_id) for node_id in range(3)]
+        for statement in LARGE:
+            cons[0].execute(statement)
+        gate.hold_members()
+        running = pool.submit(cons[2].execute, "ALTER TABLE large ADD c integer")
+        eventually(lambda: len(gate.held) == 2)
+        made.crash(2)
+        assert isinstance(running.exception(DEADLINE_S), Error)
+        eventually(lambda: all(map(nothing_is_left, cons[:2])))
+        gate.is_open.set()
+        eventually(lambda: made.node(0).status().leader in (0, 1))
+        made.connect(0).execute("ALTER TABLE large ADD c float8 DEFAULT random()")
+        made.start(2)
+        made.ready()
+        restarted = made.connect(2)
+        eventually(lambda: rows_of(restarted) == rows_of(cons[0]))
+
+
+@pytest.fixture
+def alone(database, gate):
+    with database.connect() as con:
+        con.autocommit = True
+        for statement in LARGE:
+            con.execute(statement)
+        yield con
+
+
+@pytest.mark.parametrize("statement", ["CREATE INDEX i ON large (n)", "ALTER TABLE large ADD c integer"])
+def test_statement_timeout(alone, gate, statement):
+    before = alone.session.engine.dictionary
+    alone.execute("SET statement_timeout = 50")
+    gate.is_open.clear()
+    with pytest.raises(Error, match="statement_timeout") as caught:
+        alone.execute(statement)
+    assert caught.value.sqlstate == "57014"
+    assert alone.session.engine.dictionary is before and nothing_is_left(alone)
+
+
+def test_a_rollback_ends_the_builds(alone):
+    alone.execute("BEGIN")
+    alone.execute("CREATE INDEX i ON large (n)")
+    assert alone.session.engine.tables["large"].journals
+    alone.execute("ROLLBACK")
+    assert nothing_is_left(alone)
+
+
+def test_an_optimistic_type_change_follows_writers(alone, database, gate, pool):
+    gate.is_open.clear()
+    running = pool.submit(alone.execute, "ALTER TABLE large ALTER n TYPE text")
+    eventually(lambda: gate.held)
+    with database.connect() as writer:
+        writer.execute("UPDATE large SET n = -n WHERE id = 1")
+        writer.execute("DELETE FROM large WHERE id = 2")
+        writer.execute("INSERT INTO large VALUES (0, 77)")
+    gate.is_open.set()
+    running.result(DEADLINE_S)
+    assert rows_of(alone)[:3] == [(0, "77", None), (1, "-1", "name 1"), (3, "3", "name 3")]
+    assert gate.unrehearsed == 0
+
+
+def test_the_shell_shows_the_progress_and_other_roles_do_not_see_it(alone, database, gate, pool, monkeypatch):
+    reports = []
+
+    @contextmanager
+    def bar(label, delay):
+        yield lambda done, total: reports.append((label, total))
+
+    monkeypatch.setattr(progress, "progress_bar", bar)
+    alone.execute("CREATE ROLE guest")
+    service = SqlService(database, Address("127.0.0.1", 0))
+    service.start()
+    gate.is_open.clear()
+    try:
+        with closing(link_to(str(service.address))) as link:
+            link.open()
+            running = pool.submit(progress.run_with_progress, link, "CREATE INDEX i ON large (n)")
+            eventually(lambda: ("building index i", ROWS) in reports)
+            alone.execute("SET ROLE guest")
+            assert phases(alone) == []
+            gate.is_open.set()
+            running.result(DEADLINE_S)
+    finally:
+        gate.is_open.set()
+        service.stop()
