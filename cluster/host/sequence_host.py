@@ -28,7 +28,7 @@ class NodeSequenceHost:
 
     def is_current(self) -> bool:
         """Whether this node surely leads, and has applied every entry that may affect a sequence."""
-        return False
+        return self._ready_loop.reads.leads() and self._has_applied_changes()
 
     def _has_applied_changes(self) -> bool:
         """A follower may have reported an entry as committed before the leader knows that it is."""
@@ -42,8 +42,7 @@ class NodeSequenceHost:
 
     def confirm(self, settle: Callable[[object], None]) -> None:
         """Report None once this node has applied all that is committed now, or report an error."""
-        self._ready_loop.proposals.ask(self._ready_loop.replica.submit_read_mark, partial(self._report, settle))
-        self._ready_loop.schedule_run()
+        self._ready_loop.reads.confirm(partial(self._report, settle))
 
     def propose(self, command: bytes, settle: Callable[[object], None]) -> None:
         """Propose a command, and report its outcome."""

@@ -21,6 +21,7 @@ from exdbsim.long_snapshots import Cramped, Paced
 from exdbsim.machine import Machine, Model
 from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
+from exdbsim.sequence_world import SequenceWorld
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.world import Breaker, World
 
@@ -62,6 +63,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "cramped": lambda seed, trace: Cramped(seed, trace=trace),
     "paced": lambda seed, trace: Paced(seed, trace=trace),
     "locks": LockWorld,
+    "sequences": SequenceWorld,
     "advisory": AdvisoryWatchWorld,
     "scopes": Wanderings,
     "blackouts": lambda seed, trace: Blackouts(seed, trace=trace),
