@@ -38,6 +38,8 @@ class Follower:
         self._total = MAX_NUMBER
         """How many there are, when the last one has come."""
         self._unanswered: tuple[int, SnapshotChunk] | None = None
+        self._postponed: Append | None = None
+        """A message with only a commit index. The next reply to an Append or a heartbeat acknowledges it."""
 
     def _follow(self, sender: int, term: int) -> bool:
         """Whether the sender leads in a term that is not over; then follow it."""
@@ -70,7 +72,10 @@ class Follower:
         self.core.commit_to(min(m.commit, match))
         if m.entries and self._is_committed_by(sender, m):
             self.core.commit_to(match)
-        self._reply(sender, True, match)
+        if m.entries or not isinstance(m, GuardedAppend):
+            self._reply(sender, True, match)
+        else:
+            self._postponed = m
 
     def _is_committed_by(self, leader: int, m: Append) -> bool:
         """Whether this node and the leader are a quorum for what has just come: then it is committed, one message
@@ -143,12 +148,18 @@ class Follower:
 
     def _reply(self, sender: int, success: bool, match: int) -> None:
         c = self.core
-        recovering = c.phase == RECOVERING
+        recovering, self._postponed = c.phase == RECOVERING, None
         c.send(sender, AppendReply(c.cluster, c.term, c.incarnation, recovering, success, match, c.commit))
 
     def on_heartbeat(self, sender: int, m: Heartbeat) -> None:
         c = self.core
-        self._follow(sender, m.term)
+        postponed = self._postponed
+        if (
+            self._follow(sender, m.term)
+            and postponed is not None
+            and (postponed.cluster, postponed.term) == (m.cluster, m.term)
+        ):
+            self._reply(sender, True, postponed.prev_index)
         recovering = c.phase == RECOVERING
         c.send(sender, HeartbeatReply(c.cluster, c.term, c.incarnation, recovering, c.log.last_index))
 

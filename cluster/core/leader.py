@@ -380,8 +380,8 @@ class Leader:
         matches.append((c.id, own))
         index = c.grants.limit(self.committed(matches))
         if index > c.commit and c.log.term_at(index) == c.term:
+            self._note_news(c.commit + 1, index)
             if c.config.lazy:
-                self._note_news(c.commit + 1, index)
                 self._note_quick(index)
             c.commit_to(index)
 
@@ -439,7 +439,17 @@ class Leader:
                 self._append_to(to, p, c.config.max_append_entries)
                 p.is_far_behind = p.next <= log.last_index
             if p.sent_commit < c.commit and p.next > log.last_index and self._is_news(to, p):
-                self._append_to(to, p, 0)
+                self._tell_commit(to, p)
+
+    def _tell_commit(self, to: int, p: Progress) -> None:
+        """A lease holder hears of every commit, so it does not reply unless an entry of the cluster's own is among them."""
+        c, last = self.core, self.core.log.last_index
+        if to in c.grants.holders and p.sent_commit >= self._news_for_all:
+            term = c.log.last_term
+            c.send(to, GuardedAppend(c.cluster, c.term, last, term, (), c.commit, c.begun.get(term, 0)))
+            p.sent_commit = c.commit
+        else:
+            self._append_to(to, p, 0)
 
     def _append_to(self, to: int, p: Progress, max_entries: int) -> None:
         c, log = self.core, self.core.log

@@ -7,7 +7,7 @@ python -m tests.simulation soak [FIRST]   run seeds until stopped (from a random
 The word "engine" at the end takes the real engine as the state machine, "definition" the real engine while its tables are
 altered and refer to each other; "exchange" plays scatter and gather, "durable" the same between nodes with real folders; "disks" has
 durable nodes only, which often die together; "scopes" random schedules of small clusters that change their members; "engine-disks" is the engine on
-durable nodes, "reads" has linearizable reads, "regrets" changes of ranks that are taken back, "cramped" and "paced" long snapshots. Soaking takes a
+durable nodes, "reads" has read marks, "leases" and "wildclocks" current reads, "regrets" changes of ranks that are taken back, "cramped" and "paced" long snapshots. Soaking takes a
 hundredth of each between the plain ones. After "exchange" or "durable" a rule can be named that is to be broken, e.g.
 "4711 exchange dots-of-rows-given-up"; any other word there lists them. "staged" and "staged-durable" run exchanges in
 many steps, and also accept a rule.

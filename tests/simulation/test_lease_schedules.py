@@ -5,7 +5,7 @@ import pytest
 from exdbsim.directed import Stage
 from exdbsql.cluster.core import messages as msg
 from exdbsql.cluster.core.configuration import Member
-from exdbsql.cluster.core.entries import GuardedAppend
+from exdbsql.cluster.core.entries import READ_MARK, Append, AppendReply, GuardedAppend, Proposal
 from exdbsql.cluster.core.leases import BARRED_LEASES, IDLE_LEASES, outlasting_ms
 
 LEASE_MS = 200
@@ -142,6 +142,24 @@ def test_a_paused_holder_delays_commits_once(rank):
     assert not cluster.read(2) and cluster.core(2).reads.finished == ["read"], "it uses ReadIndex for a while"
     cluster.wait(BARRED_LEASES * LEASE_MS)
     assert cluster.read(2)
+
+
+def test_holders_acknowledge_a_commit_index_with_the_next_heartbeat():
+    cluster = Cluster()
+    assert cluster.read(1) and cluster.read(2)
+    first = len(cluster.sent)
+    cluster.nodes[0]._append(0, 1000, (Proposal(READ_MARK, 1, 0, b""),))
+    cluster.collect(0)
+    cluster.settle()
+    assert [type(m) for sender, to, m in cluster.sent[first:] if 1 in (sender, to)] == [
+        GuardedAppend,
+        AppendReply,
+        GuardedAppend,
+    ]
+    assert cluster.core(1).lease.is_current(cluster.now)
+    cluster.wait(LEASE_MS)
+    assert not any(type(m) is Append for _, _, m in cluster.sent[first:]), "nothing is taken for lost"
+    assert cluster.core(0).leading.progress[1].commit == cluster.core(0).commit
 
 
 def test_a_cluster_without_readers_pays_nothing():

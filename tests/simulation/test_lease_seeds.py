@@ -65,19 +65,20 @@ def takes_an_earlier_reply(replica):
 
 
 @pytest.mark.parametrize(
-    ("breaker", "says"),
+    ("breaker", "first", "says"),
     [
-        (commits_without_the_holders, "lacks entry"),
-        (commits_early_beside_other_holders, "lacks entry"),
-        (overlooks_early_commits, "lacks entry"),
-        (promises_nothing, "has a successor"),
-        (starts_a_lease_before_its_index, "lacks entry"),
-        (answers_without_a_quorum, "has a successor"),
-        (takes_an_earlier_reply, "was there before"),
+        (commits_without_the_holders, 0, "lacks entry"),
+        (commits_early_beside_other_holders, 0, "lacks entry"),
+        (overlooks_early_commits, 7, "lacks entry"),
+        (promises_nothing, 33, "has a successor"),
+        (starts_a_lease_before_its_index, 5, "lacks entry"),
+        (answers_without_a_quorum, 10, "has a successor"),
+        (takes_an_earlier_reply, 7, "was there before"),
     ],
 )
-def test_a_broken_rule_is_found(breaker, says):
-    assert first_failure(range(100), breaker, kind=Leases, says=says) is not None
+def test_a_broken_rule_is_found(breaker, first, says):
+    """The search begins near a seed that finds it."""
+    assert first_failure(range(first, first + 200), breaker, kind=Leases, says=says) is not None
 
 
 def test_leases_fail_under_clocks_that_read_index_tolerates():

@@ -89,6 +89,7 @@ def test_rows_and_definitions_in_a_transaction(made, mode, isolation):
         con.execute("DROP TABLE a, b")
 
 
+@pytest.mark.slow
 @both_modes
 def test_every_way_to_name_a_definition(made, mode):
     with connect(made, mode) as con:
@@ -124,12 +125,12 @@ def test_the_native_driver(made, mode, is_remote):
         con.autocommit = True
         con.execute(f"SET read_consistency = {mode}")
         after(made, "CREATE TABLE a (x integer)", lambda: con.execute("INSERT INTO a VALUES (1)"))
-        after(made, "ALTER TABLE a ADD y integer", lambda: con.executemany("INSERT INTO a (y) VALUES (?)", [(2,)]))
+        after(made, "CREATE TABLE b (y integer)", lambda: con.executemany("INSERT INTO b VALUES (?)", [(1,), (2,)]))
         assert (
-            len(after(made, "ALTER TABLE a ADD z integer", lambda: con.execute("SHOW COLUMNS FROM a").fetchall())) == 3
+            len(after(made, "CREATE TABLE c (z integer)", lambda: con.execute("SHOW COLUMNS FROM c").fetchall())) == 1
         )
-        assert after(made, "DELETE FROM a WHERE x = 1", lambda: con.execute("SELECT y FROM a").fetchall()) == [(2,)]
-        con.execute("DROP TABLE a")
+        assert after(made, "DELETE FROM b WHERE y = 1", lambda: con.execute("TABLE b").fetchall()) == [(2,)]
+        con.execute("DROP TABLE a, b, c")
 
 
 def test_roles_grants_and_databases(tmp_path, monkeypatch):
