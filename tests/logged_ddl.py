@@ -1,8 +1,8 @@
 """DDL as a log applies it, for tests that drive engines without a cluster."""
 
+from exdbsql.engine.compat.text_ddl import marked
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, marked
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.types import codec
@@ -33,6 +33,6 @@ def apply_ddl(database, position, text):
     return apply_prepared(database, position, prepared, is_origin=True)
 
 
-def text_entry(text, rules=LEVEL_1_RULES):
+def text_entry(text):
     """The entry of a statement in autocommit on a node of feature level 1."""
-    return codec.pack(["ddl1", marked(text, rules)])
+    return codec.pack(["ddl1", marked(text)])

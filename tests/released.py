@@ -95,6 +95,13 @@ class MixedCluster(LocalCluster):
         self.start(node)
         self.wait_ready(node)
 
+    def upgrade_together(self):
+        """Kill all nodes, so that they replay their logs, and start them with the current code."""
+        for node in list(self.processes):
+            self.kill(node)
+        self.upgraded = frozenset(range(3))
+        self.start_all()
+
     def connect_consistent(self, node):
         """A connection that sees all earlier commits, and whose commits wait for all active nodes."""
         connection = self.connect(node)

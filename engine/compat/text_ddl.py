@@ -11,8 +11,11 @@ only from the same starting dictionary. `base` is its fingerprint, or "" if the 
 import hashlib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
+from exdbsql.engine.compat.level import LEVEL_0
+from exdbsql.engine.compat.level_0.rejected_ddl import new_definition
+from exdbsql.engine.compat.rules import LEVEL_0_RULES, LEVEL_1_RULES
 from exdbsql.engine.compat.text_changes import prepare_statements
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl import ddl_commits
@@ -23,11 +26,10 @@ from exdbsql.engine.txn.foreign_key_checks import Written
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, marked, under_rules_of
+from exdbsql.schema.base.overrides import overriding
 from exdbsql.schema.ddl.access import restore_sql
-from exdbsql.schema.ddl.features import new_definition
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import Error, NotSupportedError, ProtocolError
+from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -38,6 +40,22 @@ STATEMENT: Final = "ddl"
 EXTENDED_STATEMENT: Final = "ddl1"
 """A statement that was proposed after feature level 1 had been activated."""
 TRANSACTION: Final = "ddl+txn"
+
+T = TypeVar("T")
+
+_LEVEL_1_MARK: Final = "\n/* coercion rules 2 */"
+"""Ends each text that is applied under the rules of level 1. A text without it has those of level 0."""
+
+
+def marked(text: str) -> str:
+    """A statement as it is logged. A comment of the user's cannot pass for the mark."""
+    return text + (" " if text.endswith("*/") else "") + _LEVEL_1_MARK
+
+
+def under_rules_of(texts: Sequence[str], work: Callable[..., T], *arguments: Any, **options: Any) -> T:
+    """Call `work`, which applies the logged `texts`, under the rules that they were written under."""
+    with overriding(LEVEL_1_RULES if all(text.endswith(_LEVEL_1_MARK) for text in texts) else LEVEL_0_RULES):
+        return work(*arguments, **options)
 
 
 def fingerprint(dictionary: Dictionary) -> str:
@@ -53,7 +71,7 @@ def text_command(token: bytes, prepared: PreparedCommit, *, is_seed: bool = Fals
     assert definitions is not None
     has_ids = prepared.write_set.tables or prepared.local_changes or definitions.sequences or is_seed
     base = fingerprint(definitions.base) if has_ids else ""
-    texts = [marked(text, LEVEL_1_RULES) for text in definitions.texts]
+    texts = [marked(text) for text in definitions.texts]
     return codec.pack([TRANSACTION, token, base, texts, sorted(definitions.sequences.items()), prepared.to_bytes()])
 
 
@@ -92,8 +110,7 @@ def _at_level_0(statement: DdlStatement, dictionary: Dictionary) -> DdlStatement
     """Reject what a node of feature level 0 rejects, so that an entry has the same outcome in every version."""
     feature = new_definition(statement, dictionary)
     if feature is not None:
-        message = f"{feature} requires feature level 1 on every member of the cluster"
-        raise NotSupportedError(message, hint="Run the statement again on an upgraded node.")
+        LEVEL_0.refuse(feature)
     return statement
 
 

@@ -20,7 +20,6 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.rebuilds import RowChange, has_labels_of
 from exdbsql.engine.txn.row_mapping import relabelled
-from exdbsql.schema.base.coercion_rules import prefer_level_2
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
@@ -191,8 +190,6 @@ def check_using(step: DdlStatement, before: Dictionary, made: Dictionary) -> Non
     """Bind the conversion of a single step that changes the type of a column."""
     if isinstance(step, AlterTable) and isinstance(step.actions[0], SetType):
         row_change(step, before, before.tables[step.name], made, made.tables[step.name])
-        if step.actions[0].using and made.referencing(step.name):
-            prefer_level_2()  # level 1 does not check the references to the new values
 
 
 def check_expressions(before: Dictionary, made: Dictionary) -> None:

@@ -34,7 +34,7 @@ from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, rekeyed, same_key
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
-from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, needs_level_2, rules_version
+from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement, RenameLabel
@@ -118,7 +118,7 @@ def altered_by(
         altered.is_rewritten, change = True, None
         _compute_once(action, transaction, previous, altered, with_sequences())
     elif is_volatile or (own and altered.has_new_keys and (needs_rewrite or added)):
-        _write_all_rows(action, transaction, previous, altered, {**previous.rows_by_new_key(), **own})
+        write_all_rows(action, transaction, previous, altered, {**previous.rows_by_new_key(), **own})
         return altered
     else:
         change = _convert(action, transaction, previous, altered, own) if needs_rewrite else None
@@ -149,7 +149,8 @@ def _refuse_for_node_local(action: Action) -> None:
         )
 
 
-def _write_all_rows(
+@overridable
+def write_all_rows(
     action: Action,
     transaction: "Transaction",
     previous: AlteredTable,
@@ -168,8 +169,6 @@ def _write_all_rows(
         move_writes(transaction, altered.store, seen, without_value(action.old, action.new, volatile))
         return
     has_new_keys = not same_key(action.old, action.new)
-    if seen and has_new_keys and action.is_shared:
-        needs_level_2("changing the primary key of a table whose rows the same transaction writes")
     change = action.row_change(transaction if computes_values(action.statement, action.before, action.old) else None)
     writes = rekeyed(previous.store, altered.store, {key: row for key, row in seen.items() if row is not None}, change)
     move_writes(transaction, altered.store, writes if has_new_keys else {**dict.fromkeys(seen), **writes}, None)
@@ -179,7 +178,7 @@ def _may_send_values(action: Action) -> bool:
     """Whether the results of a volatile expression can travel as computed values, which need unchanged keys."""
     key = action.old.primary_key
     keeps_keys = key is None or action.retyped_column not in key.columns
-    return keeps_keys and action.is_shared and not action.rows_differ and rules_version() >= LEVEL_2_RULES
+    return keeps_keys and action.is_shared and not action.rows_differ and active_overrides() is None
 
 
 def _compute_once(
@@ -309,7 +308,7 @@ def _reading_computed(action: Action, indexes: Iterable[IndexDef]) -> list[Index
 def _build_for_commit(action: Action, transaction: "Transaction", origin: TableStore, checked: list[IndexDef]) -> None:
     """Build new indexes on the committed table, where the commit finds them. Those in `checked` may raise errors."""
     wanted = set(checked)
-    if len(origin.rows) > FEW_ROWS and rules_version() >= LEVEL_2_RULES and not only_renames(action.statement):
+    if len(origin.rows) > FEW_ROWS and active_overrides() is None and not only_renames(action.statement):
         wanted |= set(action.made.indexes_of(action.new.name)) - set(action.before.indexes_of(action.old.name))
     for index in sorted(wanted, key=lambda index: index.name) if origin.rows else ():
         build_index(origin, index, action.made, builder=transaction.rehearsal())

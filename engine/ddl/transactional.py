@@ -11,7 +11,7 @@ from exdbsql.engine.txn.catalogs import (
 )
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, rules
+from exdbsql.schema.base.overrides import overriding
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
 
@@ -23,7 +23,7 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
         transaction.temporary = execute_temporary(transaction, temporary, own, below)
         return
     admit = database.before_ddl
-    version = LEVEL_2_RULES if admit is None else admit(text, statement, below)
+    overrides = None if admit is None else admit(text, statement, below)
     if catalog is None:
         with database.commit_lock:  # dictionary and tables that belong together
             _check_written_tables(transaction)
@@ -31,7 +31,7 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
             catalog = PrivateCatalog(base, base, database.tables_by_id, graph=database.links)
     by_table = dict(transaction.by_table)
     try:
-        with rules(version):
+        with overriding(overrides):
             made = execute_privately(transaction, catalog, Step(statement, text), in_cluster=database.in_cluster)
         if changes_used_type(statement, temporary):
             temporary = execute_temporary(transaction, temporary, replace(statement, role=SUPERUSER), below)

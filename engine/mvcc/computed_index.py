@@ -7,8 +7,7 @@ An expression may fail (``1 / n``). `verify` raises the error at the end of a st
 must not fail, so `value_of` returns `OUTSIDE` instead. This affects only row versions older than the index.
 """
 
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -16,10 +15,8 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.keys import KeyPart, same
+from exdbsql.engine.mvcc.keys import KeyPart
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES, LEVEL_1_RULES, old_rules, rules, under_rules
-from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, UniqueKey
 
@@ -45,17 +42,16 @@ class ComputedIndex(Index):
 
     Attributes:
         bound: its expressions as the planner compares them with those of statements; None before it has asked for them.
-        old_verify: `verify` under each earlier version of the rules (:mod:`exdbsql.engine.txn.old_index_rules`).
-        old_values: the result of `build_old_values` while commits maintain it, otherwise None.
+        compile: compiles its definition again, with the overrides that are active then.
+        variants: the state that :class:`~exdbsql.engine.txn.certification.IndexRules` keep for it.
     """
 
-    __slots__ = ("_old", "bound", "old_values", "old_verify")
+    __slots__ = ("bound", "compile", "variants")
 
     is_computed: ClassVar[bool] = True
 
-    def __init__(
-        self, store: "TableStore", definition: IndexDef, function: IndexFunction, old: Mapping[int, IndexFunction]
-    ) -> None:
+    def __init__(self, store: "TableStore", definition: IndexDef, compile: Callable[[], IndexFunction]) -> None:
+        function = compile()
         self._fill(
             store,
             definition.name,
@@ -71,23 +67,8 @@ class ComputedIndex(Index):
         self.where = definition.where
         self.bound: Any = None
         self.finds_all = False
-        self.old_verify = {version: with_known_errors(subject, earlier.value_of) for version, earlier in old.items()}
-        self.old_values: ComputedIndex | None = None
-        self._old = old
-
-    def build_old_values(self, version: int) -> "ComputedIndex":
-        """Index the rows whose value differs under an earlier version of the rules, by that value."""
-        old_value_of, value_of = self._old[version].value_of, self.value_of
-
-        def if_different(row: Row) -> Any:
-            old = old_value_of(row)
-            return OUTSIDE if same(old, value_of(row)) else old
-
-        function = IndexFunction(if_different, self._old[version].parts)
-        index = ComputedIndex(self.store, IndexDef(self.name, self.store.name, self.definition), function, {})
-        with old_rules(False):
-            index.add_many(self.store.rows)
-        return index
+        self.compile = compile
+        self.variants: dict[object, Any] = {}
 
     def is_null(self, value: Any) -> bool:
         """Whether the value contains NULL or is `OUTSIDE`, and so equals no other value."""
@@ -117,13 +98,9 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
     if definition.is_plain:
         nulls_equal = definition.nulls_not_distinct
         return Index(store, definition.name, definition.columns, definition.unique, nulls_equal=nulls_equal)
-    function = compiler().index_function(store.definition, definition, dictionary)
-    old = dict.fromkeys((LEVEL_0_RULES, LEVEL_1_RULES), function)
-    for version in old:
-        with rules(version), suppress(Error):  # no node of that version can have an index that its rules reject
-            earlier = compiler().index_function(store.definition, definition, dictionary)
-            old[version] = IndexFunction(partial(under_rules, version, earlier.value_of), earlier.parts)
-    return ComputedIndex(store, definition, function, old)
+    return ComputedIndex(
+        store, definition, partial(compiler().index_function, store.definition, definition, dictionary)
+    )
 
 
 def make_unique_index(store: "TableStore", key: UniqueKey) -> Index:

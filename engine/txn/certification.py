@@ -30,11 +30,9 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
-from exdbsql.engine.txn.old_index_rules import old_violation
 from exdbsql.engine.txn.serialized_read_set import certify_reads
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.write_set import WriteSet
-from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD
@@ -64,6 +62,13 @@ class CertifiedTables(Protocol):
     links: ForeignKeyGraph
 
 
+class IndexRules(Protocol):
+    """Other rules for partial and expression indexes, which all members apply up to a position of the log."""
+
+    def violation(self, store: TableStore, writes: Mapping[Key, Row | None]) -> Error | None:
+        """Like `constraints.newest_violation`."""
+
+
 class CertificationHistory:
     """The keys changed in the last `WINDOW` log positions. Each table's `touched` indexes them by key.
 
@@ -76,9 +81,9 @@ class CertificationHistory:
 
     __slots__ = ("_held", "_kept", "_place", "entries", "rules")
 
-    def __init__(self, *, rules: int = LEVEL_2_RULES) -> None:
+    def __init__(self, *, rules: IndexRules | None = None) -> None:
         self.rules = rules
-        """The version of the rules for indexes at this log position (:mod:`exdbsql.engine.txn.old_index_rules`)."""
+        """The rules for indexes at this log position, or None for the current ones."""
         self.entries: deque[Remembered] = deque()
         self._held = 0
         """Keys of large entries."""
@@ -195,8 +200,8 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
             conflict = _lost_against(store, table.rows, write_set.snapshot_position)
         if conflict is not None:
             return conflict
-        if database.certification.rules < LEVEL_2_RULES:
-            violation = old_violation(store, table.rows, database.certification.rules)
+        if database.certification.rules is not None:
+            violation = database.certification.rules.violation(store, table.rows)
         else:
             violation = constraints.newest_violation(store, table.rows)
         if violation is not None:
@@ -222,7 +227,7 @@ def proven_changes(
         if _lost_against(store, table.rows, write_set.snapshot_position) is not None:
             return None
         for index in store.checked_indexes:
-            if index.is_computed and database.certification.rules < LEVEL_2_RULES:
+            if index.is_computed and database.certification.rules is not None:
                 return None
         changes.append((store, table.rows))
     return changes if code.proves(changes) else None

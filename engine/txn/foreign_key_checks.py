@@ -19,7 +19,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.table import ReferentialAction
 
@@ -164,6 +164,7 @@ def relied_on(
     return found
 
 
+@overridable
 def validate_rows(reference: Reference, written: Written) -> IntegrityError | None:
     """Return the first violation of a foreign key by the rows that a commit with DDL leaves alone, or None."""
     children, parents = written.get(reference.child.definition.id, {}), written.get(reference.parent.definition.id, {})
@@ -175,6 +176,6 @@ def validate_rows(reference: Reference, written: Written) -> IntegrityError | No
                 reference.check_match(value)
             except IntegrityError as error:
                 return error
-        elif not (reference.parent_keys(value) or (value in added and follows_level_2())):
+        elif not (reference.parent_keys(value) or value in added):
             return reference.missing_parent(value)
     return None

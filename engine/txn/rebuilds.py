@@ -21,7 +21,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import index_value_text
-from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, old_rules, rules_version
+from exdbsql.schema.base.overrides import active_overrides, overriding
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
@@ -55,8 +55,8 @@ def build_index(
     index = make_index(store, definition, dictionary)
     recipe = _index_recipe(store.definition, definition, dictionary)
     (builder or Builder()).fill_index(index, recipe, partial(_duplicate, index), may_fail=may_fail)
-    if index.is_computed and rules_version() < LEVEL_2_RULES:
-        with old_rules(False):  # the old rules decide whether the index exists; queries need its current values
+    if index.is_computed and active_overrides() is not None:
+        with overriding(None):  # the overrides decide whether the index exists; queries need its current values
             index = make_index(store, definition, dictionary)
             Builder().fill_index(index, recipe, None, may_fail=False)
     return index
@@ -65,7 +65,13 @@ def build_index(
 def _index_recipe(table: Table, definition: IndexDef, dictionary: Dictionary) -> object:
     """Return all that determines the entries of an index, besides the rows."""
     columns = [replace(column, default=None) for column in table.columns]
-    return definition, columns, table.key_positions, None if definition.is_plain else dictionary.types, rules_version()
+    return (
+        definition,
+        columns,
+        table.key_positions,
+        None if definition.is_plain else dictionary.types,
+        active_overrides(),
+    )
 
 
 def same_key(before: Table, after: Table) -> bool:

@@ -20,8 +20,8 @@ from dataclasses import dataclass, field
 from operator import attrgetter, length_hint
 from typing import Final, Protocol
 
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.alter_identity import identity_sequence
 from exdbsql.schema.errors import DataError, OperationalError
 from exdbsql.schema.model.changed_objects import changed_sequences
@@ -371,18 +371,19 @@ class SequenceValues:
                     self._increments.pop(new.id, None)
                 if _STEPPING(old) != _STEPPING(new):
                     self._adapt(old, new, in_cluster=in_cluster)
-                if new.id not in self._upcoming and old.start != new.start and follows_level_2():
-                    self._keep_start(old, new)
+                if new.id not in self._upcoming and old.start != new.start:
+                    self.keep_start(old, new)
 
     def _adapt(self, old: Sequence, new: Sequence, *, in_cluster: bool) -> None:
         self._kept.pop(new.id, None)
         self._generations.pop(new.id, None)
         if in_cluster:
             self._adapt_block(old, new)
-        if self.has_versions if in_cluster else follows_level_2():
-            self._adapt_position(old, new)
+        if self.has_versions or not in_cluster:
+            self.adapt_position(old, new)
 
-    def _keep_start(self, old: Sequence, new: Sequence) -> None:
+    @overridable
+    def keep_start(self, old: Sequence, new: Sequence) -> None:
         """A new START WITH applies only to RESTART."""
         if new.minimum <= old.start <= new.maximum:
             self._upcoming[new.id], self._increments[new.id] = old.start, UNUSED
@@ -405,7 +406,8 @@ class SequenceValues:
                 iter(values), BLOCK, moved if self.has_versions else block.reserved, values[-1]
             )
 
-    def _adapt_position(self, old: Sequence, new: Sequence) -> None:
+    @overridable
+    def adapt_position(self, old: Sequence, new: Sequence) -> None:
         upcoming, increment = self._upcoming.get(new.id, old.start), self._increments.get(new.id)
         if increment is None:
             # The next value may have been set without a last one, so a smaller increment must not move it back.

@@ -33,6 +33,7 @@ from exdbsql.engine.txn.serializable import (
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.overrides import Overrides
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -71,7 +72,7 @@ class EngineState:
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
         before_ddl: called with the text, statement and dictionary of permanent DDL in a transaction. It may refuse it,
-            and returns the version of the rules that apply to it.
+            and returns the overrides that apply to it.
     """
 
     # Every commit reads these attributes, and slots are faster than the dictionary that holds the others.
@@ -110,7 +111,7 @@ class EngineState:
         self.redo: Redo | None = None
         self.on_database_removed: Callable[[str], None] = lambda name: None
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
-        self.before_ddl: Callable[..., int] | None = None
+        self.before_ddl: Callable[..., Overrides | None] | None = None
         self._closed = False
         self.origin = node_id
 

@@ -17,18 +17,18 @@ from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.compat.rules import LEVEL_1_RULES, level_2_feature
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.query.definitions.new_expressions import level_2_use
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, rules_version
 from exdbsql.schema.base.locks import new_reentrant_lock
+from exdbsql.schema.base.overrides import Overrides, active_overrides
 from exdbsql.schema.errors import ConflictError, IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement
@@ -250,21 +250,22 @@ class Database:
         is_member = replication is None or replication.is_ready or replication.is_detached
         return is_member and not self.engine.commit_lock.locked()
 
-    def _admit_ddl(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> int:
-        """Activate level 2 for a new statement if possible. Return the version of the rules under which it runs.
+    def _admit_ddl(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> Overrides | None:
+        """Activate level 2 for a new statement if possible. Return the overrides with which it runs.
 
         Raises:
             NotSupportedError: a member has level 1, which lacks a feature of the statement.
         """
         replication = self.replication
         if replication is None:
-            return rules_version()
+            return active_overrides()
         replication.prefer_level(LEVEL_2_DDL)
-        if replication.ddl_rules() < LEVEL_2_RULES:
-            feature = with_room(partial(level_2_use, text, dictionary)).needed_by
-            if feature is not None:
-                self.require_level(LEVEL_2_DDL, feature)
-        return replication.ddl_rules()
+        if replication.node.feature_level < LEVEL_2_DDL:
+            feature = with_room(partial(level_2_feature, text, dictionary))
+            if feature is None:
+                return LEVEL_1_RULES
+            self.require_level(LEVEL_2_DDL, feature)
+        return None
 
     def execute_ddl(self, ddl: DdlText) -> None:
         """Execute DDL in a separate transaction, on all nodes of a cluster.

@@ -18,13 +18,14 @@ from exdbsql.commands.roles import STARTUP_DATABASE, hiding_passwords
 from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
 from exdbsql.database.script_reader import ScriptReader
+from exdbsql.engine.compat.rules import LEVEL_1_RULES
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import single_steps
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query.definitions.date_literals import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, LEVEL_2_RULES, rules
+from exdbsql.schema.base.overrides import Overrides, overriding
 from exdbsql.schema.base.passwords import redact
 from exdbsql.schema.base.statements import StatementText, first_keywords, split_statements
 from exdbsql.schema.ddl.files import definitions_in, schema_text
@@ -75,17 +76,17 @@ def load_startup_schema(source: str | Path) -> Dictionary:
         # A schema that feature level 1 accepts must give the same definitions as on its nodes and in their stored data.
         with suppress(Error):
             return _load(text, source, LEVEL_1_RULES)
-        return _load(text, source, LEVEL_2_RULES)
+        return _load(text, source, None)
 
 
-def _load(text: str, source: str | Path, version: int) -> Dictionary:
-    with rules(version):
+def _load(text: str, source: str | Path, overrides: Overrides | None) -> Dictionary:
+    with overriding(overrides):
         dictionary = _plain_definitions(text, source)
     if dictionary is not None:
         seed = _restarted_sequences(text)
     else:
         with Database(STARTUP_DATABASE, Engine(Dictionary())) as database:
-            _Script(database.open_session(), text, version).run()
+            _Script(database.open_session(), text, overrides).run()
             seed, dictionary = Seed.of(database.engine), database.dictionary
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
 
@@ -132,10 +133,10 @@ def _restarted_sequences(ddl: str) -> Seed | None:
 
 
 class _Script:
-    """One run of a script, which stops at the first error. `version` selects the rules for ALTER and DROP."""
+    """One run of a script, which stops at the first error. `overrides` apply to ALTER and DROP."""
 
-    def __init__(self, session: Session, text: str, version: int) -> None:
-        self._version = version
+    def __init__(self, session: Session, text: str, overrides: Overrides | None) -> None:
+        self._overrides = overrides
         session.autocommit = True
         self._session = session
         self._text = text
@@ -148,7 +149,7 @@ class _Script:
                 transaction_start = statement.offset
             try:
                 alters = first_keywords(statement.text)[:1] in (("ALTER",), ("DROP",))
-                with rules(self._version if alters else LEVEL_2_RULES):
+                with overriding(self._overrides if alters else None):
                     self._execute(statement.text)
             except Error as error:
                 self._locate(error, statement)

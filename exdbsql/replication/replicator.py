@@ -29,9 +29,9 @@ from exdbsql.cluster.state_machine import transaction_id as proposal_id
 from exdbsql.cluster.threads.fibers import without_yielding
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
+from exdbsql.engine.compat.index_rules import depends_on_level
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.engine.txn.old_index_rules import depends_on_rules
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import commit_ids, early_data
@@ -51,7 +51,6 @@ from exdbsql.replication.state_machine import (
     transaction_command,
     with_notifications,
 )
-from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, LEVEL_2_RULES
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
@@ -313,7 +312,7 @@ class Replication:
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
         try:
             self.require_quorum()
-            if self._engine.certification.rules < LEVEL_2_RULES and depends_on_rules(transaction, LEVEL_1_RULES):
+            if self._engine.certification.rules is not None and depends_on_level(transaction):
                 self.prefer_level(LEVEL_2_DDL)
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if prepared.definitions is not None and self.node.feature_level < LEVEL_2_DDL:
@@ -345,10 +344,6 @@ class Replication:
         """See `rehearse_commit`. Below feature level 2, each node builds when it applies the entry."""
         if self._detachment is None and self.node.feature_level >= LEVEL_2_DDL:
             rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
-
-    def ddl_rules(self) -> int:
-        """The version of :mod:`exdbsql.schema.base.coercion_rules` under which DDL is logged now."""
-        return LEVEL_2_RULES if self.node.feature_level >= LEVEL_2_DDL else LEVEL_1_RULES
 
     def prefer_level(self, level: int) -> None:
         """Activate a feature level if all members support it. Otherwise they apply entries under earlier rules."""

@@ -22,17 +22,15 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import LEVEL_2_DDL, LOWEST_LEVEL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builder, Builds
-from exdbsql.engine.compat import text_ddl
+from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.replicated_state import position_of
 from exdbsql.engine.txn.commits import PreparedCommit
-from exdbsql.engine.txn.old_index_rules import drop_old_values
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data, logged_sequences, rehearsals
@@ -40,7 +38,6 @@ from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES, LEVEL_1_RULES, LEVEL_2_RULES
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -99,12 +96,8 @@ class ReplicatedStateMachine:
     def use_level(self, level: int) -> None:
         """Set the active feature level, which selects the rules for index expressions in certification."""
         with self._engine.commit_lock:
-            self._engine.certification.rules = (
-                LEVEL_0_RULES if level < LOWEST_LEVEL else LEVEL_1_RULES if level < LEVEL_2_DDL else LEVEL_2_RULES
-            )
+            index_rules.use_level(self._engine, level)
             self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
-            for store in self._engine.tables.values():
-                drop_old_values(store)
 
     def bound_chunks(self, max_rows: int, max_bytes: int) -> None:
         """Set the size limits of a snapshot chunk. 0 bytes selects the default."""

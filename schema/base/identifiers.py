@@ -10,7 +10,7 @@ from contextvars import ContextVar
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, schema_of, sibling_name
 from exdbsql.schema.errors import ProgrammingError
 
@@ -74,11 +74,15 @@ def truncate_name(name: str) -> str:
 
 
 def name_of_token(name: str) -> str:
-    """Like `truncate_name`, for the lexer. Feature level 1 keeps a long name, which no object can have."""
-    if len(name) <= MAX_NAME_BYTES and name.isascii():
-        return name
+    """Like `truncate_name`, for the lexer."""
+    return name if len(name) <= MAX_NAME_BYTES and name.isascii() else truncate_token(name)
+
+
+@overridable
+def truncate_token(name: str) -> str:
+    """Truncate a name, and record it in `long_names` if it was too long."""
     short = truncate_name(name)
-    if short == name or not follows_level_2():
+    if short == name:
         return name
     if (found := long_names.get()) is not None:
         found[name] = short

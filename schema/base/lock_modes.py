@@ -17,7 +17,7 @@ TableLocks = frozenset[tuple[int, int]]
 SHARED: Final = 1
 """FOR SHARE."""
 EXCLUSIVE: Final = 2
-"""A new unique value or name. Nodes of feature level 1 use it for all row changes."""
+"""A new unique value or name. A peer without the four row modes uses it for all row changes."""
 CLAIM: Final = 4
 """SKIP LOCKED or NOWAIT in an optimistic transaction. It does not delay optimistic commits."""
 PRIORITY: Final = 8

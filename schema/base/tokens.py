@@ -13,9 +13,9 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.escapes import decode_unicode_escapes
 from exdbsql.schema.base.identifiers import fold, name_of_token
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import ProgrammingError
 
 
@@ -161,7 +161,7 @@ def _token(text: str, kind: str, raw: str, start: int) -> Token:
     if kind == "quoted":
         value = raw[raw.index('"') + 1 : -1].replace('""', '"')
     else:
-        parts, end = _parts(text, raw, end)
+        parts, end = continued_parts(text, raw, end)
         value = "".join(parts).replace("''", "'")
         if raw[0] in "eE":
             value = _ESCAPE.sub(_unescape, value)
@@ -178,15 +178,16 @@ def string_parts(text: str, token: Token) -> tuple[list[str], str]:
     """The text between the quotes of each line of a quoted string, and the escape character of ``U&'...'``."""
     first = _LEXICON.match(text, token.start)
     assert first is not None
-    parts, end = _parts(text, first[0], first.end())
+    parts, end = continued_parts(text, first[0], first.end())
     return parts, _escape_character(text, end)[0]
 
 
-def _parts(text: str, raw: str, end: int) -> tuple[list[str], int]:
+@overridable
+def continued_parts(text: str, raw: str, end: int) -> tuple[list[str], int]:
     """The content of a string and of the parts that continue it on the next lines, and the end of the last one."""
     pattern = _NEXT_ESCAPED_PART if raw[0] in "eE" else _NEXT_PART
     parts = [raw[raw.index("'") + 1 : -1]]
-    while (part := pattern.match(text, end)) and not uses_old_rules():
+    while part := pattern.match(text, end):
         parts.append(part[1][1:-1])
         end = part.end()
     return parts, end

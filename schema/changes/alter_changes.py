@@ -10,9 +10,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
 from exdbsql.schema.changes.action_order import in_valid_order
 from exdbsql.schema.changes.alter_rules import (
@@ -157,6 +157,12 @@ def _alter_constraint(dictionary: "Dictionary", table: Table, action: AlterConst
     return dictionary if made == table else with_table(dictionary, made)
 
 
+@overridable
+def without_sequence_defaults(dictionary: "Dictionary", sequences: list[str], *, cascade: bool) -> "Dictionary":
+    """The dictionary without the defaults that use these sequences. Without `cascade`, raises 2BP01."""
+    return dictionary.changed(tables=release_sequences(dictionary, sequences, cascade=cascade))
+
+
 def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> "Dictionary":
     name = action.name
     if action.if_exists and not table.has_column(name):
@@ -189,8 +195,8 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
     changed = with_table(
         dictionary, made, indexes=dictionary.indexes.without(gone), sequences=dictionary.sequences.without(owned)
     )
-    if sequence_users(changed, owned) and follows_level_2():
-        changed = changed.changed(tables=release_sequences(changed, owned, cascade=action.cascade))
+    if sequence_users(changed, owned):
+        changed = without_sequence_defaults(changed, owned, cascade=action.cascade)
     return with_adapted_views(dictionary, changed, RelationChange(table.name, table.name))
 
 

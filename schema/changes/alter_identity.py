@@ -3,8 +3,8 @@
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.changes.alter_rules import column_of
 from exdbsql.schema.changes.table_changes import release_sequences, with_own_sequence
@@ -55,13 +55,14 @@ def set_identity(dictionary: "Dictionary", table: Table, action: SetIdentity) ->
     )
 
 
+@overridable
 def with_sequence_type(dictionary: "Dictionary", table: Table, name: str) -> "Dictionary":
     """The dictionary in which the sequence of an identity column has the column's new type."""
     column = table.column(name)
     if column.identity is None:
         return dictionary
     sequence = identity_sequence(dictionary, table, name)
-    if sequence.type == column.type or not follows_level_2():
+    if sequence.type == column.type:
         return dictionary
     typed = altered_sequence(sequence, SequenceOptions(type=column.type))
     return dictionary.changed(sequences=dictionary.sequences.set(typed.name, typed))

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.index_changes import create_index, drop_indexes
@@ -50,7 +51,6 @@ from exdbsql.schema.model.ddl_statements import (
     DropView,
     NoEffect,
     SetViewOptions,
-    TruncateRewritten,
 )
 
 if TYPE_CHECKING:
@@ -78,11 +78,11 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
     DropView: drop_views,
     CommentOn: comment_on,
     NoEffect: no_effect,
-    TruncateRewritten: lambda dictionary, _: dictionary,
     **MATERIALIZED_VIEW_CHANGES,
 }
 
 
+@overridable
 def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     """The dictionary after `stmt`."""
     if isinstance(stmt, AccessChange):

@@ -2,7 +2,6 @@
 
 from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, StorageSetting
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -16,7 +15,6 @@ def for_actual_kind(dictionary: "Dictionary", statement: ddl.DdlStatement) -> dd
     if type(statement) is ddl.AlterIndex:
         if dictionary.kind_of_relation(statement.name) in ("INDEX", "CONSTRAINT"):
             return statement
-        needs_level_2("ALTER INDEX on another kind of relation")
         return _rename(dictionary, statement.name, statement.new_name, statement.role)
     if type(statement) is not ddl.AlterTable or statement.name in dictionary.tables:
         return statement
@@ -24,13 +22,10 @@ def for_actual_kind(dictionary: "Dictionary", statement: ddl.DdlStatement) -> dd
     if name not in dictionary.relation_names():
         return statement
     if isinstance(first, RenameTable):
-        needs_level_2("ALTER TABLE on another kind of relation")
         return _rename(dictionary, name, first.name, statement.role)
     if isinstance(first, RenameColumn) and name in dictionary.views:
-        needs_level_2("renaming a column of a view")
         return ddl.AlterView(name, name, column=(first.name, first.new_name), role=statement.role)
     if name not in dictionary.views and all(action == StorageSetting() for action in statement.actions):
-        needs_level_2("ALTER TABLE on another kind of relation")
         return ddl.NoEffect("ALTER TABLE", name, role=statement.role)
     return statement
 

@@ -4,7 +4,6 @@ from collections.abc import Collection, Container
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import combined_name, did_you_mean, quote_name, quote_text
 from exdbsql.schema.base.persistent_map import PersistentMap
@@ -78,8 +77,6 @@ def drop_tables(dictionary: "Dictionary", stmt: DropTable) -> "Dictionary":
         (child, without_foreign_keys(dictionary.tables[child], names)) for child, names in blocked.items()
     )
     rest = replace(dictionary, tables=tables)
-    if stmt.cascade and sequence_users(rest, owned):
-        needs_level_2("DROP TABLE ... CASCADE for a sequence that another table uses")
     return dictionary.changed(
         tables=release_sequences(rest, owned, cascade=stmt.cascade),
         indexes=dictionary.indexes.without(index.name for name in gone for index in dictionary.indexes_of(name)),

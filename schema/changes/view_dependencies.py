@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.queries import mentioned_names
@@ -59,21 +59,21 @@ def _views_naming(dictionary: "Dictionary", relation: str) -> list[View]:
     return [dictionary.views[name] for name in sorted(dictionary.references.keys(("name", relation), "views"))]
 
 
-def _refused_by_level_1(view: View, column: str) -> bool:
+def may_use_column(view: View, column: str) -> bool:
+    """Whether the text of a view mentions a column or has a ``*``."""
     return column in mentioned_names(view.query) or "*" in view.query
 
 
+@overridable
 def views_using(dictionary: "Dictionary", table: str, column: str) -> list[str]:
     """The views that depend on a column."""
     found = []
     for view in dictionary.views_reading(table):
-        if _refused_by_level_1(view, column):
-            needs_level_2("changing a column under a view")
         try:
             is_used = column in resolver().used_columns(view.query, dictionary, table)
         except Error:  # A temporary view can read relations that are not in its dictionary.
-            is_used = _refused_by_level_1(view, column)
-        if is_used and follows_level_2():
+            is_used = may_use_column(view, column)
+        if is_used:
             found.append(view.name)
     return found
 
@@ -103,23 +103,23 @@ def require_no_view_uses(dictionary: "Dictionary", table: str, column: str) -> N
         raise NotSupportedError("cannot alter type of a column used by a view or rule", detail=detail)
 
 
+@overridable
 def with_adapted_views(before: "Dictionary", after: "Dictionary", change: RelationChange) -> "Dictionary":
     """`after`, in which the views that read the changed relation return what they did in `before`."""
     adapted = {}
     for view in before.views_reading(change.name):
-        if change.name != change.new_name or any(_refused_by_level_1(view, old) for old in change.renamed_columns):
-            needs_level_2("renaming a relation or a column under a view")
-        if view.name in after.views and follows_level_2():
+        if view.name in after.views:
             adapted[view.name] = replace(view, query=_adapted_query(view, before, after, change))
     after = _with_views(after, adapted)
     return after if change.name == change.new_name else with_renamed_constants(after, change.name, change.new_name)
 
 
+@overridable
 def with_renamed_constants(dictionary: "Dictionary", name: str, new_name: str) -> "Dictionary":
     """The dictionary in whose views constants such as that of ``nextval('s')`` follow a renamed relation."""
     queries = {view: with_renamed_string(view.query, name, new_name) for view in _views_naming(dictionary, name)}
     renamed = {view.name: replace(view, query=query) for view, query in queries.items() if query != view.query}
-    return _with_views(dictionary, renamed) if renamed and follows_level_2() else dictionary
+    return _with_views(dictionary, renamed) if renamed else dictionary
 
 
 def _with_views(dictionary: "Dictionary", views: Mapping[str, View]) -> "Dictionary":
@@ -128,10 +128,11 @@ def _with_views(dictionary: "Dictionary", views: Mapping[str, View]) -> "Diction
     return replace(dictionary.changed(views=dictionary.views.updated(views)), version=dictionary.version)
 
 
+@overridable
 def without_views_naming(dictionary: "Dictionary", sequence: str, *, cascade: bool) -> "Dictionary":
     """The dictionary without the views that take values from a sequence. Without `cascade`, such a view raises 2BP01."""
     views = {view.name for view in _views_naming(dictionary, sequence) if names_in_string(view.query, sequence)}
-    return _without(dictionary, views, f"sequence {sequence}", cascade) if views and follows_level_2() else dictionary
+    return _without(dictionary, views, f"sequence {sequence}", cascade) if views else dictionary
 
 
 def with_replaced_view(before: "Dictionary", after: "Dictionary", name: str) -> "Dictionary":

@@ -5,14 +5,13 @@ Schemas, partitions, triggers, rules, row-level security and inheritance raise a
 
 from dataclasses import replace
 
-from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.ddl.constraints import TableDraft, read_table_constraint, skip_expression, within
 from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, read_table_setting
 from exdbsql.schema.ddl.table import read_column
-from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
     AddConstraint,
@@ -84,11 +83,10 @@ def _read_action(reader: TokenReader, table: str) -> AlterAction:
         return _read_drop(reader, DropColumn)
     if reader.accept("alter"):
         if reader.accept("constraint"):
-            needs_level_2("ALTER CONSTRAINT")
             return AlterConstraint(reader.name("a constraint name"), *read_timing(reader))
         reader.accept("column")
         return _read_alter_column(reader, table)
-    if reader.accept_new("validate", "constraint"):
+    if reader.accept("validate", "constraint"):
         return ValidateConstraint(reader.name("a constraint name"))
     if setting := read_table_setting(reader):
         return setting
@@ -114,7 +112,6 @@ def _read_use_index(reader: TokenReader) -> UseIndex | None:
     words = ("primary", "key", "using") if primary else ("unique", "using")
     if not all((token := reader.peek(at)) is not None and token.is_word(word) for at, word in enumerate(words, start)):
         return None
-    needs_level_2("ADD CONSTRAINT ... USING INDEX")
     name = reader.name("a constraint name") if reader.accept("constraint") else ""
     reader.expect(*words, "index")
     return UseIndex(name, reader.name("an index name"), primary, *read_timing(reader))
@@ -125,7 +122,7 @@ def _read_add_constraint(reader: TokenReader, table: str) -> AlterAction:
     read_table_constraint(reader, draft)
     action = replace(_constraints_of(reader, draft)[0], include=tuple(name for name, _ in draft.included))
     token = reader.peek()
-    if not reader.accept_new("not", "valid"):
+    if not reader.accept("not", "valid"):
         return action
     if isinstance(action.constraint, UniqueKey):
         raise reader.not_supported("NOT VALID for a PRIMARY KEY or UNIQUE constraint", at=token)
@@ -167,18 +164,17 @@ def _read_alter_column(reader: TokenReader, table: str) -> AlterAction:
     if reader.accept("drop", "default"):
         return SetDefault(name, None)
     if reader.accept("set", "default"):
-        start, end = _skip_to_next_action(reader)
+        start, end = skip_to_next_action(reader)
         with within(reader, start):
             return SetDefault(name, default_expression(reader.slice(start, end), None))
     if accept_column_setting(reader):
         return StorageSetting(column=name)
-    if reader.accept_level_2("drop", "expression"):
+    if reader.accept("drop", "expression"):
         return DropExpression(name, read_if_exists(reader))
     return _read_identity_action(reader, name)
 
 
 def _read_identity_action(reader: TokenReader, name: str) -> AlterAction:
-    reader.uses("changing the identity of a column")
     if reader.accept("add", "generated"):
         identity = read_identity_kind(reader)
         reader.expect("as", "identity")
@@ -198,18 +194,16 @@ def _read_set_type(reader: TokenReader, table: str, name: str) -> SetType:
     collation = read_collation(reader, sql_type)
     if not reader.accept("using"):
         return SetType(name, sql_type, domain=domain, collation=collation)
-    start, end = _skip_to_next_action(reader)
+    start, end = skip_to_next_action(reader)
     with within(reader, start):
         using = check_expression(reader.slice(start, end), table, None, "transform expressions")
-    if using != canonical_text(reader.slice(start, end), ""):
-        needs_level_2("a qualified column in USING")
     return SetType(name, sql_type, using, domain, collation)
 
 
-def _skip_to_next_action(reader: TokenReader) -> tuple[int, int]:
+@overridable
+def skip_to_next_action(reader: TokenReader) -> tuple[int, int]:
     """Consume an expression and return its offsets. Unlike in a column's definition, COLLATE continues it."""
     start, end = skip_expression(reader)
     while reader.next_is("collate"):
-        needs_level_2("COLLATE outside parentheses in this expression")
         _, end = skip_expression(reader)
     return start, end

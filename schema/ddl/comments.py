@@ -15,21 +15,21 @@ def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
     """What follows COMMENT."""
     reader.expect("on")
     target = tuple(token.value for token in (reader.peek(), reader.peek(1)) if token is not None)
-    if target in _BUILT_IN and reader.accept_new(target[0]):
+    if target in _BUILT_IN and reader.accept(target[0]):
         reader.name()
         _read_text(reader)
         return NoEffect("COMMENT")
     if whole := reader.accept_one_of(*_WHOLE):
         key = CommentKey(whole.value.upper(), read_relation_name(reader))
-    elif reader.accept_new("domain"):
+    elif reader.accept("domain"):
         key = CommentKey("TYPE", read_relation_name(reader))
-    elif reader.accept_new("materialized", "view"):
+    elif reader.accept("materialized", "view"):
         key = CommentKey("TABLE", read_relation_name(reader))
     elif reader.accept("column"):
         key = CommentKey("COLUMN", *reader.column_name("Specify the column as table.column."))
-    elif reader.accept_new("schema"):
+    elif reader.accept("schema"):
         key = CommentKey("SCHEMA", reader.schema_name())
-    elif reader.accept_new("database"):
+    elif reader.accept("database"):
         key = CommentKey("DATABASE", reader.database_name())
     elif reader.accept("constraint"):
         name = reader.name("a constraint name")

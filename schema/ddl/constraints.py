@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.foreign_keys import read_references, read_timing
 from exdbsql.schema.ddl.names import read_column_names
@@ -91,7 +91,7 @@ def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
         draft.foreign_keys.append(read_references(reader, name, columns))
     elif reader.accept("check"):
         draft.checks.append((name, *reader.inside_parentheses()))
-        reader.accept_new("no", "inherit")
+        reader.accept("no", "inherit")
     elif reader.accept("primary"):
         reader.expect("key")
         _read_table_key(reader, draft, name, primary=True, at=token)
@@ -113,7 +113,7 @@ def _read_table_key(reader: TokenReader, draft: TableDraft, name: str, *, primar
     nulls_equal = not primary and _read_nulls_not_distinct(reader)
     parts = read_column_names(reader)
     draft.key_columns.append(parts)
-    if reader.accept_new("include"):
+    if reader.accept("include"):
         draft.included += read_column_names(reader)
     key = UniqueKey(name, tuple(column for column, _ in parts), *_read_key_options(reader), nulls_equal)
     with reader.at(at):
@@ -156,7 +156,7 @@ def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str
         draft.add_key(UniqueKey(name, (column.name,), *_read_key_options(reader), nulls_equal), primary=False)
     elif reader.accept("check"):
         draft.checks.append((name, *reader.inside_parentheses()))
-        reader.accept_new("no", "inherit")
+        reader.accept("no", "inherit")
     elif reader.accept("references"):
         draft.foreign_keys.append(read_references(reader, name, (column.name,)))
     elif reader.accept("generated"):
@@ -235,10 +235,8 @@ def skip_expression(reader: TokenReader) -> tuple[int, int]:
         if depth == 0 and (token.is_symbol(",", ")")):
             break
         goes_on = first or depth or cases or (previous is not None and previous.is_word("is"))
-        if token.is_word(*_AFTER_DEFAULT) and not goes_on:
-            if not _continues(previous, token, reader.peek(1)):
-                break
-            needs_level_2(f"{token.value.upper()} outside parentheses in this expression")
+        if token.is_word(*_AFTER_DEFAULT) and not (goes_on or continues_expression(previous, token, reader.peek(1))):
+            break
         depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
         cases += token.is_word("case") - token.is_word("end")
         previous, first = reader.take(), False
@@ -247,7 +245,8 @@ def skip_expression(reader: TokenReader) -> tuple[int, int]:
     return start, reader.previous_end()
 
 
-def _continues(previous: Token | None, token: Token, following: Token | None) -> bool:
+@overridable
+def continues_expression(previous: Token | None, token: Token, following: Token | None) -> bool:
     """Whether NOT or NULL belongs to an expression, and not to a constraint after it."""
     if token.is_word("not"):
         return following is not None and not following.is_word("null", "deferrable", "valid")

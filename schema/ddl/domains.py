@@ -26,7 +26,6 @@ from exdbsql.schema.types.type_names import is_built_in, read_declared_type
 
 def read_create_domain(reader: TokenReader) -> CreateDomain:
     """What follows CREATE DOMAIN."""
-    reader.uses("CREATE DOMAIN")
     name = read_relation_name(reader)
     reader.accept("as")
     token, base = reader.peek(), read_declared_type(reader)
@@ -43,7 +42,6 @@ def read_create_domain(reader: TokenReader) -> CreateDomain:
 
 def read_alter_domain(reader: TokenReader) -> AlterDomain | AlterType:
     """What follows ALTER DOMAIN."""
-    reader.uses("ALTER DOMAIN")
     with reader.at(reader.peek()):
         found = reader.user_type(is_built_in)
         if found is None:

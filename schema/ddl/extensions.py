@@ -3,8 +3,7 @@
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.names import read_if_not_exists
 from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.errors import ProgrammingError
@@ -12,13 +11,6 @@ from exdbsql.schema.model.ddl_statements import NoEffect
 from exdbsql.schema.types.token_reader import TokenReader
 
 _BUILT_IN: Final = ("plpgsql", "pg_stat_statements")
-_LEVEL_1_FORMS: Final = (
-    "if not exists plpgsql with schema pg_catalog",
-    "if not exists plpgsql",
-    "if not exists pg_stat_statements with schema public",
-    "if not exists pg_stat_statements",
-    "pg_stat_statements",
-)
 
 
 def read_create_extension(reader: TokenReader, start: Token) -> NoEffect:
@@ -26,8 +18,7 @@ def read_create_extension(reader: TokenReader, start: Token) -> NoEffect:
     name = reader.peek(4 if reader.next_is("extension", "if", "not", "exists") else 1)
     if name is None or name.value not in _BUILT_IN:
         raise unsupported_object(reader, "create", start)
-    reader.accept_new("extension")
-    offset = reader.offset
+    reader.accept("extension")
     if not read_if_not_exists(reader) and name.value == "plpgsql":
         raise ProgrammingError('extension "plpgsql" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
     reader.name()
@@ -35,7 +26,4 @@ def read_create_extension(reader: TokenReader, start: Token) -> NoEffect:
     while option := reader.accept_one_of("schema", "version", "cascade"):
         if not option.is_word("cascade") and reader.take().kind is TokenKind.SYMBOL:
             raise reader.syntax_error()
-    tokens = tokenize(reader.slice(offset, reader.previous_end()))
-    if " ".join(token.value if token.kind is TokenKind.WORD else "?" for token in tokens) not in _LEVEL_1_FORMS:
-        needs_level_2("this form of CREATE EXTENSION")
     return NoEffect("CREATE EXTENSION")

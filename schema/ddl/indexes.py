@@ -18,12 +18,10 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     """What follows CREATE, from [UNIQUE] INDEX on."""
     unique = reader.accept("unique")
     reader.expect("index")
-    concurrently = reader.accept_new("concurrently")
+    concurrently = reader.accept("concurrently")
     if_not_exists = read_if_not_exists(reader)
     name = "" if reader.next_is("on") and not if_not_exists else reader.name("an index name")
     reader.expect("on")
-    if reader.next_is("only"):
-        reader.uses("ONLY")
     table = read_table_name(reader)
     if reader.accept("using") and not reader.accept_one_of("btree", "hash"):
         _read_other_method(reader, unique=unique)
@@ -71,7 +69,6 @@ def _read_expression(reader: TokenReader, table: str, token: Token) -> str:
     if not token.is_symbol("("):
         reader.take()
         if reader.accept_symbol("."):
-            reader.uses("a qualified function in an index")
             reader.take()
     reader.inside_parentheses()
     with within(reader, start):
@@ -99,7 +96,6 @@ def _read_other_method(reader: TokenReader, *, unique: bool) -> None:
         )
     if unique and token.value != "btree":
         raise reader.not_supported(f"a unique index with {method}", at=token)
-    reader.uses(method)
 
 
 def _read_operator_class(reader: TokenReader) -> str | None:
@@ -109,7 +105,6 @@ def _read_operator_class(reader: TokenReader) -> str | None:
     name = read_qualified_name(reader, "an operator class")
     if not name.endswith("_ops"):
         raise reader.not_supported(f'operator class "{name}"', at=token)
-    reader.uses("an operator class")
     if reader.next_is_symbol("("):
         reader.inside_parentheses()
     return name if name in PATTERN_CLASSES else None

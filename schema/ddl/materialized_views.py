@@ -18,16 +18,16 @@ from exdbsql.schema.types.type_names import read_type
 
 def read_materialized_view_statement(reader: TokenReader) -> ddl.DdlStatement | None:
     """Consume CREATE, ALTER or DROP MATERIALIZED VIEW, if it comes next."""
-    if reader.accept_new("create", "materialized", "view"):
+    if reader.accept("create", "materialized", "view"):
         return _read_create(reader)
-    if reader.accept_new("drop", "materialized", "view"):
+    if reader.accept("drop", "materialized", "view"):
         if_exists, names = read_if_exists(reader), [read_relation_name(reader)]
         while reader.accept_symbol(","):
             names.append(read_relation_name(reader))
         return ddl.DropMaterializedView(
             tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade")
         )
-    if not reader.accept_new("alter", "materialized", "view"):
+    if not reader.accept("alter", "materialized", "view"):
         return None
     if (token := reader.peek(1)) is not None and token.is_word("with"):
         return ddl.AlterMaterializedView(

@@ -3,7 +3,6 @@
 from typing import Final
 
 from exdbsql.schema.base import stored_names
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.types.token_reader import TokenReader
@@ -20,13 +19,12 @@ def read_relation_name(reader: TokenReader) -> str:
 def read_table_name(reader: TokenReader) -> str:
     """Consume ``name``, ``name *``, ``ONLY name`` or ``ONLY (name)``. Without inheritance, they mean the same."""
     only = reader.accept("only")
-    if in_parentheses := only and reader.accept_symbol("("):
-        needs_level_2("ONLY with parentheses")
+    in_parentheses = only and reader.accept_symbol("(")
     name = read_relation_name(reader)
     if in_parentheses:
         reader.expect_symbol(")")
-    elif not only and reader.accept_symbol("*"):
-        needs_level_2("* after the name of a table")
+    elif not only:
+        reader.accept_symbol("*")
     return name
 
 

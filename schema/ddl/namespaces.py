@@ -17,26 +17,26 @@ _MOVABLE: Final = ("table", "view", "sequence", "type", "domain")
 
 def read_namespace_statement(reader: TokenReader) -> ddl.DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
-    if reader.accept_new("create", "schema"):
+    if reader.accept("create", "schema"):
         if_not_exists, name = read_if_not_exists(reader), reader.schema_name()
         owner = reader.name("a role name") if reader.accept("authorization") else None
         if reader.next_is("create") or reader.next_is("grant"):
             raise reader.not_supported("a statement inside CREATE SCHEMA", hint="Execute each statement separately.")
         return ddl.CreateSchema(name, owner, if_not_exists)
-    if reader.accept_new("alter", "schema"):
+    if reader.accept("alter", "schema"):
         name = reader.schema_name()
         reader.expect("rename", "to")
         return ddl.AlterSchema(name, sibling_name(name, reader.name("a schema name")))
-    if reader.accept_new("drop", "schema"):
+    if reader.accept("drop", "schema"):
         if_exists, names = read_if_exists(reader), [reader.schema_name()]
         while reader.accept_symbol(","):
             names.append(reader.schema_name())
         return ddl.DropSchema(tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade"))
-    if reader.accept_new("create", "database"):
+    if reader.accept("create", "database"):
         return _read_create_database(reader)
-    if reader.accept_new("alter", "database"):
+    if reader.accept("alter", "database"):
         return _read_alter_database(reader)
-    if reader.accept_new("drop", "database"):
+    if reader.accept("drop", "database"):
         if_exists, name = read_if_exists(reader), reader.database_name()
         if force := reader.accept("with") or reader.next_is_symbol("("):
             reader.expect_symbol("(")
@@ -100,7 +100,6 @@ def _read_set_schema(reader: TokenReader) -> ddl.SetSchema | None:
     last = [token for at in range(14) if (token := reader.peek(at)) is not None][-3:-1]
     if kind is None or [token.value for token in last] != ["set", "schema"]:
         return None
-    reader.uses("SET SCHEMA")
     reader.expect("alter", *(("materialized", "view") if is_materialized else (kind,)))
     if_exists = read_if_exists(reader)
     name = read_table_name(reader)

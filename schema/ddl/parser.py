@@ -12,7 +12,7 @@ from dataclasses import replace
 from types import MappingProxyType
 from typing import Final
 
-from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.tokens import Token, tokenize
 from exdbsql.schema.changes.enum_changes import altered_type
@@ -58,7 +58,6 @@ from exdbsql.schema.model.ddl_statements import (
     NoEffect,
     SetSchema,
     SetViewOptions,
-    TruncateRewritten,
     command_tag,
 )
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -134,10 +133,10 @@ def is_ddl(keywords: tuple[str, ...]) -> bool:
     return bool(keywords) and keywords[0] in _DDL_WORDS
 
 
+@overridable
 def read_ddl(reader: TokenReader) -> DdlStatement:
     """One statement, consumed up to its end or to the first token that it cannot have."""
     if reader.accept("as", "role"):
-        reader.uses("the use of roles and privileges")
         role = reader.name()
         database = reader.name() if reader.accept("in", "database") else ""
         if is_access_statement(reader):
@@ -154,9 +153,6 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
         return found
     if (found := read_materialized_view_statement(reader)) is not None:
         return with_member_names(found)
-    if reader.accept("truncate", "rewritten", "table"):
-        needs_level_2("changing the primary key of a table whose rows the same transaction writes")
-        return TruncateRewritten(read_relation_name(reader))
     reader.take()
     read = {"create": _read_create, "drop": _read_drop, "alter": _read_alter, "comment": _read_comment}.get(start.value)
     stmt = read(reader, start) if read is not None else None
@@ -183,7 +179,7 @@ def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
             if reader.accept(*modifiers, *scope, "view"):
                 return read_create_view(reader, or_replace=bool(modifiers), is_temporary=bool(scope))
     for scope in ((), *_TEMPORARY):
-        if reader.accept(*scope, "sequence") or reader.accept_new("unlogged", "sequence"):
+        if reader.accept(*scope, "sequence") or reader.accept("unlogged", "sequence"):
             name, if_not_exists = read_sequence_name(reader, new=True)
             return CreateSequence(name, read_sequence_options(reader), if_not_exists, is_temporary=bool(scope))
     return read_create_table(reader, start)
@@ -198,7 +194,7 @@ def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
         name, if_exists = read_sequence_name(reader, new=False)
         if reader.accept("rename", "to"):
             return AlterSequence(name, SequenceOptions(), if_exists, reader.name("a sequence name"))
-        if reader.accept_level_2("set", "logged") or reader.accept_level_2("set", "unlogged"):
+        if reader.accept("set", "logged") or reader.accept("set", "unlogged"):
             return AlterSequence(name, SequenceOptions(), if_exists)
         return AlterSequence(name, read_sequence_options(reader, altering=True), if_exists)
     if reader.next_is("index") or reader.next_is("view"):
@@ -223,7 +219,6 @@ def _read_rename(reader: TokenReader) -> DdlStatement:
     if accept_parameter_change(reader) or (kind.is_word("index") and _accept_index_setting(reader)):
         return NoEffect(what, None if if_exists else name)
     if kind.is_word("view") and not reader.next_is("rename", "to") and reader.accept("rename"):
-        needs_level_2("renaming a column of a view")
         reader.accept("column")
         column = reader.name("a column name")
         reader.expect("to")
@@ -256,11 +251,11 @@ def _read_drop(reader: TokenReader, start: Token) -> DdlStatement | None:
         names, if_exists, cascade = _read_dropped(reader)
         return DropTable(names, if_exists, cascade)
     if reader.accept("index"):
-        reader.accept_new("concurrently")
+        reader.accept("concurrently")
         return DropIndex(*_read_dropped(reader))
     if reader.accept("type"):
         return DropType(*_read_dropped(reader))
-    if reader.accept_new("domain"):
+    if reader.accept("domain"):
         return DropDomain(*_read_dropped(reader))
     if reader.next_is("sequence"):
         reader.take()

@@ -121,7 +121,7 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
 
 
 def _with_short_names(text: str, tokens: Sequence[Token]) -> str:
-    """The text with its long names truncated, which nodes of every feature level accept."""
+    """The text with its long names truncated, so that a log never depends on the truncation."""
     long = [
         token
         for token in tokens

@@ -20,7 +20,6 @@ _PARAMETERS: Final = (
 
 def read_parameters(reader: TokenReader) -> dict[str, str]:
     """Consume ``(name [= value], ...)``. An unknown name raises ProgrammingError 22023."""
-    reader.uses("a storage parameter")
     reader.expect_symbol("(")
     found = [_read_parameter(reader)]
     while reader.accept_symbol(","):
@@ -61,7 +60,7 @@ def accept_parameters(reader: TokenReader) -> None:
 
 def accept_tablespace(reader: TokenReader, *prefix: str) -> bool:
     """Consume an optional ``TABLESPACE name`` that follows the keywords in `prefix`."""
-    if not reader.accept_new(*prefix, "tablespace"):
+    if not reader.accept(*prefix, "tablespace"):
         return False
     reader.name("a tablespace name")
     return True
@@ -70,7 +69,7 @@ def accept_tablespace(reader: TokenReader, *prefix: str) -> bool:
 def accept_column_storage(reader: TokenReader, *prefix: str) -> bool:
     """Consume an optional STORAGE or COMPRESSION clause that follows the keywords in `prefix`."""
     for clause, choices in (("storage", ("plain", "external", "extended", "main")), ("compression", ("pglz", "lz4"))):
-        if reader.accept_new(*prefix, clause):
+        if reader.accept(*prefix, clause):
             if not reader.accept_one_of(*choices, "default"):
                 raise reader.syntax_error(expected=f"{', '.join(choices).upper()} or DEFAULT")
             return True
@@ -80,7 +79,7 @@ def accept_column_storage(reader: TokenReader, *prefix: str) -> bool:
 def accept_collation(reader: TokenReader) -> bool:
     """Consume an optional COLLATE clause. A collation that would change the sort order is refused."""
     token = reader.peek()
-    if not reader.accept_new("collate"):
+    if not reader.accept("collate"):
         return False
     name = read_qualified_name(reader, "a collation")
     if name not in CODE_POINT_COLLATIONS:
@@ -91,7 +90,7 @@ def accept_collation(reader: TokenReader) -> bool:
 def read_collation(reader: TokenReader, sql_type: SqlType | None = None) -> str | None:
     """Consume an optional COLLATE clause for a column of this type. Return None for the default collation."""
     token = reader.peek()
-    if not reader.accept_new("collate"):
+    if not reader.accept("collate"):
         return None
     name = read_qualified_name(reader, "a collation")
     if not is_collation(name):
@@ -120,7 +119,7 @@ def accept_parameter_change(reader: TokenReader) -> bool:
 
 def accept_column_setting(reader: TokenReader) -> bool:
     """Consume an optional storage action of ALTER COLUMN."""
-    if reader.accept_new("set", "statistics"):
+    if reader.accept("set", "statistics"):
         if not reader.accept("default"):
             reader.integer("a statistics target")
         return True
@@ -129,11 +128,11 @@ def accept_column_setting(reader: TokenReader) -> bool:
 
 def read_table_setting(reader: TokenReader) -> StorageSetting | None:
     """Consume an optional storage action of ALTER TABLE."""
-    if reader.accept_new("cluster", "on") or reader.accept_new("replica", "identity", "using", "index"):
+    if reader.accept("cluster", "on") or reader.accept("replica", "identity", "using", "index"):
         return StorageSetting(index=reader.name("an index name"))
     fixed = (
         "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",
         "replica identity default", "replica identity full", "replica identity nothing",
     )  # fmt: skip
-    found = any(reader.accept_new(*words.split()) for words in fixed)
+    found = any(reader.accept(*words.split()) for words in fixed)
     return StorageSetting() if found or accept_tablespace(reader, "set") or accept_parameter_change(reader) else None

@@ -53,7 +53,7 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
     kind = reader.accept_one_of(*_KIND_WORDS)
     is_temporary = accept_temporary(reader, kind)
     if reader.next_is("unlogged", "table"):
-        reader.accept_new("unlogged")
+        reader.accept("unlogged")
     if (modifier := reader.accept_one_of("global")) and reader.next_is("table"):
         raise reader.not_supported(f"CREATE {modifier.value.upper()} TABLE", at=start)
     if not reader.accept("table"):
@@ -124,8 +124,8 @@ def _read_options(reader: TokenReader, kind: Token | None) -> Token | None:
 
 def accept_storage(reader: TokenReader) -> None:
     """Consume the access method, storage parameters and tablespace of a table."""
-    reader.accept_new("using", "heap")
-    if not reader.accept_new("without", "oids"):
+    reader.accept("using", "heap")
+    if not reader.accept("without", "oids"):
         accept_parameters(reader)
     accept_tablespace(reader)
 
@@ -153,7 +153,7 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> tuple[list[str], l
             clauses.append(LikeClause(read_relation_name(reader), _read_like_options(reader), len(elements)))
         else:
             if read_table_constraint(reader, draft):
-                reader.accept_new("not", "valid")  # A new table has no rows, so the constraint is valid.
+                reader.accept("not", "valid")  # A new table has no rows, so the constraint is valid.
             else:
                 read_column(reader, draft)
             elements.append(reader.slice(start, reader.previous_end()))
@@ -203,8 +203,6 @@ def _read_column_type(reader: TokenReader, draft: TableDraft, name: str) -> SqlT
 def _finish(reader: TokenReader, draft: TableDraft, kind: Token | None) -> Table:
     """The table, once keys and expressions can be checked against all columns."""
     names = [column.name for column in draft.columns]
-    if not names:
-        reader.uses("a table without columns")
     for parts in draft.key_columns:
         for position, (column, token) in enumerate(parts):
             with reader.at(token):

@@ -9,7 +9,7 @@ from exdbsql.schema.ddl.names import read_column_names, read_relation_name
 from exdbsql.schema.ddl.storage import read_parameters
 from exdbsql.schema.model.access import VIEW_OPTIONS
 from exdbsql.schema.model.ddl_statements import CreateView
-from exdbsql.schema.model.queries import canonical_query, is_values_list
+from exdbsql.schema.model.queries import canonical_query
 from exdbsql.schema.model.table import View
 from exdbsql.schema.model.table_rules import require_new_column
 from exdbsql.schema.types.sql_types import BOOLEAN
@@ -43,8 +43,6 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
         reader.take()
     with within(reader, start):
         query = canonical_query(reader.slice(start, reader.previous_end()))
-    if is_values_list(query):
-        reader.uses("a view of VALUES")
     return CreateView(
         View(name, query, tuple(columns), is_temporary), or_replace, frozenset(filter(options.get, options))
     )

@@ -6,10 +6,8 @@ case. A name keeps its quotes only if it needs them. Normalization is idempotent
 """
 
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
 from typing import Final
 
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 
@@ -79,19 +77,9 @@ def canonical_text(text: str, own_name: str | None = None) -> str:
     Raises ProgrammingError 42601 where a string, a quoted name or a comment has no end.
     """
     tokens = canonical_tokens(text, own_name)
-    _check_level(text, tokens)
     if own_name is not None:
         tokens = _without_outer_parentheses(tokens)
     return joined(text, tokens)
-
-
-def _check_level(text: str, tokens: Sequence[Token]) -> None:
-    """Declare the spellings that feature level 1 reads in a query, but not in a definition."""
-    for token, following in pairwise(tokens):
-        if token.is_symbol("|/", "||/") or (token.is_symbol("[") and text.startswith(":]", following.start)):
-            needs_level_2(f'"{text[token.start : following.end]}" in a definition')
-    if any(token.kind is not TokenKind.WORD and text.startswith(("U&", "u&"), token.start) for token in tokens):
-        needs_level_2("a Unicode escape in a definition")
 
 
 def joined(text: str, tokens: Sequence[Token]) -> str:

@@ -182,13 +182,6 @@ class AlterMaterializedView(AlterTable):
 
 
 @dataclass(frozen=True, slots=True)
-class TruncateRewritten(Statement):
-    """The first step of a transaction that writes all rows of a table under new keys. Only logs contain it."""
-
-    name: str
-
-
-@dataclass(frozen=True, slots=True)
 class CreateSequence(Statement):
     """``CREATE SEQUENCE``."""
 
@@ -360,7 +353,6 @@ DdlStatement: TypeAlias = (
     CreateTable
     | DropTable
     | AlterTable
-    | TruncateRewritten
     | CreateIndex
     | AlterIndex
     | DropIndex

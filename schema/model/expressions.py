@@ -12,9 +12,9 @@ from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import bind_stored
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.base.identifiers import did_you_mean, fold, quote_name, quote_text, truncate_name
+from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError

@@ -3,7 +3,7 @@
 from functools import lru_cache
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.canonical import canonical_text
@@ -22,13 +22,8 @@ def canonical_query(text: str) -> str:
 
 
 def parse_stored_query(query: str) -> nodes.Query:
-    """The tree of a stored query, which may have syntax that only earlier releases accept."""
+    """The tree of a stored query, which may have syntax that a new one cannot have."""
     return bind_stored(parse_query, query)
-
-
-def is_values_list(query: str) -> bool:
-    """Whether a canonical query is a bare VALUES list."""
-    return query.startswith("VALUES") and isinstance(parse_stored_query(query), nodes.Values)
 
 
 @lru_cache(maxsize=256)

@@ -6,7 +6,7 @@ The rules are those of PostgreSQL's CREATE SEQUENCE. The next value is not part 
 from dataclasses import dataclass, replace
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, prefer_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
@@ -48,8 +48,6 @@ def made_sequence(name: str, options: SequenceOptions) -> Sequence:
 def altered_sequence(sequence: Sequence, options: SequenceOptions) -> Sequence:
     """The sequence after ALTER SEQUENCE, its owner unchanged. Raises ProgrammingError 22023."""
     altered = _checked(_with_options(sequence, options, new=False))
-    if altered.start != sequence.start:
-        prefer_level_2()  # level 1 also moves an unused sequence to the new start
     restart = options.restart
     if type(restart) is int and not altered.minimum <= restart <= altered.maximum:
         side, bound = ("less", "MINVALUE") if restart < altered.minimum else ("greater", "MAXVALUE")
@@ -64,8 +62,8 @@ def altered_sequence(sequence: Sequence, options: SequenceOptions) -> Sequence:
 def _with_options(old: Sequence, options: SequenceOptions, *, new: bool) -> Sequence:
     sql_type = options.type or old.type
     increment = old.increment if options.increment is None else options.increment
-    low, high = _natural_bounds(sql_type, increment)
-    kept_low, kept_high = (low, high) if new else _kept_bounds(old, sql_type, increment)
+    low, high = natural_bounds(sql_type, increment)
+    kept_low, kept_high = (low, high) if new else kept_bounds(old, sql_type, increment)
     minimum, maximum = _bound(options.minimum, kept_low, low), _bound(options.maximum, kept_high, high)
     start = options.start
     if start is None:
@@ -82,20 +80,14 @@ def _with_options(old: Sequence, options: SequenceOptions, *, new: bool) -> Sequ
     )
 
 
-def _kept_bounds(old: Sequence, sql_type: SqlType, increment: int) -> tuple[int, int]:
+@overridable
+def kept_bounds(old: Sequence, sql_type: SqlType, increment: int) -> tuple[int, int]:
     """The bounds that ALTER SEQUENCE leaves. A limit of the old type becomes that of the new type."""
-
-    def moved(before: tuple[int, int], after: tuple[int, int]) -> tuple[int, int]:
-        return after[0] if old.minimum == before[0] else old.minimum, after[1] if old.maximum == before[
-            1
-        ] else old.maximum
-
-    current = moved(old.type.integer_range or (0, 0), sql_type.integer_range or (0, 0))
-    of_level_1 = moved(_natural_bounds(old.type, old.increment), _natural_bounds(sql_type, increment))
-    return current if current == of_level_1 or follows_level_2() else of_level_1
+    (low, high), (new_low, new_high) = old.type.integer_range or (0, 0), sql_type.integer_range or (0, 0)
+    return new_low if old.minimum == low else old.minimum, new_high if old.maximum == high else old.maximum
 
 
-def _natural_bounds(sql_type: SqlType, increment: int) -> tuple[int, int]:
+def natural_bounds(sql_type: SqlType, increment: int) -> tuple[int, int]:
     low, high = sql_type.integer_range or (0, 0)
     return (1, high) if increment > 0 else (low, -1)
 

@@ -134,7 +134,7 @@ def view_from_wire(packed: Any) -> View:
 
 
 def _validity(constraint: Check | ForeignKey) -> list[bool]:
-    """An extra field for NOT VALID only, so that the first release can read every other constraint."""
+    """An extra field for NOT VALID only, so that a valid constraint keeps its shorter form."""
     return [] if constraint.is_valid else [False]
 
 

@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from typing import Final
 
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, RESERVED_WORDS
 from exdbsql.schema.syntax import nodes, operands, operators, queries
 from exdbsql.schema.syntax.nodes import Expression
@@ -123,7 +122,6 @@ def _position(reader: Reader, start: int, word: str) -> Expression:
 def _substring(reader: Reader, start: int, word: str) -> Expression:
     args = [_argument(reader)]
     if reader.accept("similar"):
-        needs_level_2("substring(... SIMILAR ...)")
         args.append(operators.read_expression(reader))
         reader.expect("escape")
         return _form(reader, start, word, [*args, operators.read_expression(reader)])
@@ -198,14 +196,11 @@ def read_sort_key(reader: Reader) -> nodes.SortKey:
     """Read an item of ORDER BY."""
     start, value = reader.start, operators.read_expression(reader)
     if reader.accept("using"):
-        needs_level_2("ORDER BY ... USING")
         if reader.key not in ("<", ">"):
             raise reader.unsupported("ORDER BY USING with an operator other than < and >")
         descending = reader.take().value == ">"
     else:
         descending = reader.accept_one_of("asc", "desc") == "desc"
-        if reader.key == "desc" and not follows_level_2():  # Earlier releases took ASC DESC.
-            descending = reader.accept("desc")
     nulls_first = reader.expect_one_of("first", "last") == "first" if reader.accept("nulls") else None
     return nodes.SortKey(start, value, descending, nulls_first)
 

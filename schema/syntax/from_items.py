@@ -2,7 +2,6 @@
 
 from typing import Final
 
-from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes, operands, operators, queries, type_names
@@ -51,11 +50,9 @@ def _join(reader: Reader, left: FromItem) -> tuple[nodes.Join, bool, bool]:
     is_natural = reader.accept("natural")
     kind = _OUTER.get(reader.key, "inner")
     word = reader.accept_one_of("inner", *_OUTER, *(() if is_natural else ("cross",)))
-    if kind != "inner" or (reader.key == "outer" and not follows_level_2()):  # Earlier releases made an inner join.
+    if kind != "inner":
         reader.accept("outer")
     reader.expect("join")
-    if uses_old_rules() and reader.key in ("unnest", "generate_series") and reader.peek() == "(":
-        raise reader.unsupported(f"JOIN {reader.key}(...) at feature level 0")
     return nodes.Join(start, None, kind, left, left, is_natural=is_natural), word == "cross", is_plain
 
 

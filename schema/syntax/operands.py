@@ -218,7 +218,7 @@ def _case(reader: Reader) -> nodes.Case:
         when = reader.start
         reader.expect("when")
         condition = operators.read_expression(reader)
-        reader.expect_unless_stored("then")
+        reader.expect("then")
         whens.append(nodes.When(when, condition, operators.read_expression(reader)))
     default = operators.read_expression(reader) if reader.accept("else") else None
     reader.expect("end")

@@ -6,7 +6,7 @@ The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the c
 
 from typing import Final
 
-from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.base.tokens import OPERATOR_CHARACTERS
 from exdbsql.schema.syntax import nodes, operands
@@ -81,6 +81,12 @@ def _precedence(reader: Reader) -> int:
     return 0 if following in _AFTER_A_LABEL and key not in ("isnull", "notnull") else level
 
 
+@overridable
+def read_prefix_operand(reader: Reader) -> Expression:
+    """Read the operand of a prefix operator other than NOT and a sign."""
+    return read_expression(reader, OTHER)
+
+
 def _prefixed(reader: Reader) -> Expression:
     key, start = reader.key, reader.start
     if key in ("not", "!"):
@@ -92,7 +98,7 @@ def _prefixed(reader: Reader) -> Expression:
     is_operator = OPERATOR_CHARACTERS.issuperset(key) and key != "*" and _SYMBOLS.get(key, OTHER) in (MATCH, OTHER)
     if is_operator or (key == "operator" and reader.peek() == "("):
         op = _operator_name(reader) if key == "operator" else reader.take().value
-        return nodes.Prefix(start, op, read_expression(reader, SIGN if uses_old_rules() else OTHER))
+        return nodes.Prefix(start, op, read_prefix_operand(reader))
     return operands.read_operand(reader)
 
 
@@ -182,7 +188,7 @@ def _predicate(reader: Reader, operand: Expression) -> Expression:
     if word == "between":
         symmetric = reader.accept_one_of("symmetric", "asymmetric") == "symmetric"
         low = read_expression(reader, NOT)
-        reader.expect_unless_stored("and")
+        reader.expect("and")
         return nodes.Between(start, operand, low, read_expression(reader, PREDICATE), symmetric, negated)
     if word in ("regexp", "rlike", "~"):
         return nodes.Operator(start, "!~" if negated else "~", operand, read_expression(reader, PREDICATE))
@@ -190,10 +196,7 @@ def _predicate(reader: Reader, operand: Expression) -> Expression:
         reader.expect("to")
     if reader.key in _QUANTIFIERS:
         op = {"like": "~~", "ilike": "~~*", "similar": "similar to"}[word]
-        match = _quantified(reader, start, "!" * negated + op, operand)
-        if uses_old_rules() and reader.accept("escape"):  # The first release ignored the clause.
-            read_expression(reader, PREDICATE)
-        return match
+        return _quantified(reader, start, "!" * negated + op, operand)
     pattern = read_expression(reader, PREDICATE)
     has_escape = reader.peek() not in _AFTER_A_LABEL and reader.accept("escape")
     escape = read_expression(reader, PREDICATE) if has_escape else None
@@ -210,8 +213,6 @@ def _membership(reader: Reader, start: int, operand: Expression, negated: bool) 
     first = operands.read_query_or_expression(reader)
     items = reader.list_of(read_expression) if reader.accept(",") else []
     reader.expect(")")
-    if isinstance(first, nodes.Values):
-        needs_level_2("IN (VALUES ...)")
     if isinstance(first, nodes.Query):
         return nodes.InQuery(start, operand, first, negated)
     return nodes.InList(start, operand, [first, *items], negated)

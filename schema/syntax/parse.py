@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import MOST_NESTED, too_complex
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.syntax import nodes
@@ -47,17 +48,17 @@ def parse_statement(text: str) -> ParsedStatement:
     reader = _reader(text)
     if reader.key not in _BEGINNINGS:
         _refuse_beginning(reader)
-    return ParsedStatement(_whole(reader, read_statement), text, reader.placeholders)
+    return ParsedStatement(read_whole(reader, read_statement), text, reader.placeholders)
 
 
 def parse_query(text: str) -> nodes.Query:
     """Parse a query."""
-    return _whole(_reader(text), read_query)
+    return read_whole(_reader(text), read_query)
 
 
 def parse_expression(text: str) -> nodes.Expression:
     """Parse an expression."""
-    return _whole(_reader(text), read_expression)
+    return read_whole(_reader(text), read_expression)
 
 
 def _reader(text: str) -> Reader:
@@ -78,7 +79,8 @@ def _check_depth(keys: list[str]) -> None:
             raise too_complex()
 
 
-def _whole(reader: Reader, read: Callable[[Reader], T]) -> T:
+@overridable
+def read_whole(reader: Reader, read: Callable[[Reader], T]) -> T:
     tree = read(reader)
     if reader.key == ";":
         raise syntax_error(reader.text, reader.start, "more than one statement", "execute each statement separately")

@@ -3,7 +3,6 @@
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import NOT_A_BARE_LABEL
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import calls, changes, from_items, nodes, operands, operators
@@ -26,8 +25,6 @@ def read_statement(reader: Reader) -> nodes.Statement:
     with_ = _with(reader) if reader.key == "with" else None
     read = changes.READERS.get(reader.key)
     if read is None:
-        if with_ and reader.key == "values":
-            needs_level_2("WITH before VALUES")
         return _with_options(reader, _query_body(reader, None), {"with": with_} if with_ else {})
     change = read(reader)
     change.with_ = with_
@@ -142,7 +139,6 @@ def _head(reader: Reader) -> Query:
     if reader.key == "values":
         return read_values(reader)
     if reader.accept("table"):
-        needs_level_2("TABLE as a query")
         return _all_from(start, from_items.read_table(reader))
     if reader.key == "with":
         return read_query(reader)
@@ -217,7 +213,7 @@ def _common_table(reader: Reader) -> nodes.CommonTable:
     columns: Sequence[str] = ()
     if reader.key != "(" or reader.peek() != "select":
         columns = reader.in_parentheses(Reader.label) if reader.key == "(" else ()
-        reader.expect_unless_stored("as")
+        reader.expect("as")
     materialized = True if reader.accept("materialized") else False if reader.accept("not", "materialized") else None
     reader.expect("(")
     statement = read_statement(reader)
@@ -301,7 +297,6 @@ def _offset(reader: Reader) -> Expression:
 
 def _locks(reader: Reader) -> list[nodes.LockingClause]:
     if reader.accept("read", "only"):
-        needs_level_2("FOR READ ONLY")
         return []
     locks = [_lock(reader)]
     while reader.accept("for"):

@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from typing import Final, Literal, TypeVar
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.identifiers import NOT_A_NAME
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -65,8 +64,8 @@ class Reader:
 
     __slots__ = ("at", "key", "keys", "placeholders", "text", "tokens")
 
-    def __init__(self, text: str) -> None:
-        tokens = tokenize(text)
+    def __init__(self, text: str, tokens: list[Token] | None = None) -> None:
+        tokens = tokenize(text) if tokens is None else tokens
         while tokens and tokens[-1].is_symbol(";"):
             tokens.pop()
         self.text = text
@@ -121,11 +120,6 @@ class Reader:
             if self.key != key:
                 raise self.error(expected=key.upper() if key.isalpha() else f'"{key}"')
             self.take()
-
-    def expect_unless_stored(self, key: str) -> None:
-        """Like `expect`, for a keyword that earlier releases let a logged or stored definition omit."""
-        if not self.accept(key) and follows_level_2():
-            self.expect(key)
 
     def expect_one_of(self, *keys: str) -> str:
         """Consume and return one of these keywords, or raise a syntax error."""

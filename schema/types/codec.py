@@ -202,11 +202,6 @@ def _extend(value: object) -> Any:
     raise InternalError(f"cannot pack a value of the Python class {type(value).__name__}")
 
 
-def may_contain_infinite_date(data: bytes) -> bool:
-    """Whether packed data contains the encoding of an infinite date, which feature level 0 cannot read."""
-    return data.find(_INFINITE_BYTES) >= 0
-
-
 def _restore_infinite(data: bytes) -> Any:
     _, kind, sign = _infinite.unpack(data)
     if kind not in _INFINITE_VALUES or sign not in (1, -1):

@@ -10,7 +10,7 @@ from datetime import UTC, date, datetime, time, timedelta, timezone
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened
@@ -90,14 +90,15 @@ def _parse_moment(name: str, text: str, hint: str) -> datetime:
             return (day + _clock(*fields[6:10])).replace(tzinfo=_zone(fields[10:15]))
         except (ValueError, OverflowError):
             pass  # 24:00 and leap seconds are valid
-    return _parse_in_style(name, text, hint)
+    return parse_in_style(name, text, hint)
 
 
-def _parse_in_style(name: str, text: str, hint: str, *, time_only: bool = False) -> datetime:
+@overridable
+def parse_in_style(name: str, text: str, hint: str, *, time_only: bool = False) -> datetime:
     """Read a spelling that is not plain ISO 8601, under the DateStyle in force."""
     style = date_style.current.get()
     if not time_only and (sign := _INFINITIES.get(text.strip().lower())):
-        if uses_old_rules() or not style.reads_infinity:
+        if not style.reads_infinity:
             raise _bad_format(name, text, ISO_ONLY_HINT)
         return INFINITE_TIMESTAMP[sign]
     order = style.order or "MDY"
@@ -202,11 +203,11 @@ def time_conversions(name: str, precision: int | None) -> Conversions:
             dated = _TIMESTAMP_TEXT.fullmatch(text)
             if dated and dated[7] not in (None, "24") and dated[9] != "60":
                 return fit(_parse_moment(name, text, TIME_HINT).time())
-            return fit(_parse_in_style(name, text, TIME_HINT, time_only=True).time())
+            return fit(parse_in_style(name, text, TIME_HINT, time_only=True).time())
         try:
             moment = anchor + _clock(*found.groups()[:4])
         except ValueError:
-            moment = _parse_in_style(name, text, TIME_HINT, time_only=True)
+            moment = parse_in_style(name, text, TIME_HINT, time_only=True)
         if moment.date() != anchor.date():
             raise _field_overflow(text)
         return fit(moment.time())

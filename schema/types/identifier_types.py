@@ -39,8 +39,8 @@ def _oid(t: Modifiers) -> Conversions:
 
 _T: Final = TypeDefinition
 TYPES: Final = (
-    _T("name", "name", 19, 1003, 64, "Scp", _name, ("name",), level=2, base="text", collation_oid=950, element_oid=18),
-    _T("oid", "oid", 26, 1028, 4, "Nip", _oid, ("oid",), level=2, base="bigint", is_preferred=True,
+    _T("name", "name", 19, 1003, 64, "Scp", _name, ("name",), base="text", collation_oid=950, element_oid=18),
+    _T("oid", "oid", 26, 1028, 4, "Nip", _oid, ("oid",), base="bigint", is_preferred=True,
        binary=BinaryForm(_UINT32.pack, lambda data: _UINT32.unpack(data)[0])),
     # The value of a regproc is the name of a built-in function.
     _T("regproc", "regproc", 24, 1008, 4, "Nip", lambda _: text_conversions(), base="text"),

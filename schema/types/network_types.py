@@ -72,7 +72,7 @@ def _conversions(t: Modifiers) -> Conversions:
 
 TYPES: Final = tuple(
     TypeDefinition(
-        name, name, oid, array_oid, -1, "Iim", _conversions, (name,), level=1, io_prefix=f"{name}_",
+        name, name, oid, array_oid, -1, "Iim", _conversions, (name,), io_prefix=f"{name}_",
         binary=BinaryForm(Inet.to_bytes, Inet.from_bytes), is_preferred=name == "inet",
     )
     for name, oid, array_oid in (("inet", 869, 1041), ("cidr", 650, 651))

@@ -15,8 +15,8 @@ from decimal import ROUND_HALF_UP, Decimal, InvalidOperation
 from typing import Any
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.decimal_context import new_context
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
 from exdbsql.schema.values.numbers import (
@@ -174,10 +174,11 @@ def _coerce_numeric(value: Any) -> Decimal | None:
         raise mismatch("numeric", value) from None
 
 
+@overridable
 def read_numeric(text: str) -> Decimal:
     """The value of a well-formed decimal literal. Raises DataError 22003 beyond the limits of numeric."""
     value = parse_json_number(text)
-    if value.adjusted() - len(text) < NUMERIC_MIN_EXPONENT and not uses_old_rules():
+    if value.adjusted() - len(text) < NUMERIC_MIN_EXPONENT:
         mantissa, _, exponent = text.lower().partition("e")
         if Decimal(exponent or 0) < NUMERIC_MIN_EXPONENT + len(mantissa.partition(".")[2]):
             raise numeric_overflow()

@@ -49,7 +49,6 @@ class TypeDefinition:
         layout: the letters of ``typcategory``, ``typalign`` and ``typstorage``.
         conversions: makes the conversions for given parameters. None if the type only occurs in the catalogs.
         spellings: the words that name the type in SQL, if it takes no parameters.
-        level: the feature level that a column of this type needs.
         base: a type with the same values. The type converts implicitly wherever its base does, and the Python driver
             reports the base.
         binary: None if :mod:`exdbsql.common.binary_values` has the format.
@@ -65,7 +64,6 @@ class TypeDefinition:
     layout: str
     conversions: Callable[[Modifiers], Conversions] | None = None
     spellings: tuple[str, ...] = ()
-    level: int = 0
     base: str | None = None
     binary: BinaryForm | None = None
     io_prefix: str | None = None

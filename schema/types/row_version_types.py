@@ -58,9 +58,9 @@ def _xid(t: Modifiers) -> Conversions:
 
 
 TYPES: Final = (
-    TypeDefinition("tid", "tid", 27, 1010, 6, "Usp", _tid, ("tid",), 2, None, BinaryForm(_tid_bytes, _tid_of_bytes)),
+    TypeDefinition("tid", "tid", 27, 1010, 6, "Usp", _tid, ("tid",), None, BinaryForm(_tid_bytes, _tid_of_bytes)),
     TypeDefinition(
-        "xid", "xid", 28, 1011, 4, "Uip", _xid, ("xid",), 2, "bigint",
+        "xid", "xid", 28, 1011, 4, "Uip", _xid, ("xid",), "bigint",
         BinaryForm(_UINT32.pack, lambda data: _UINT32.unpack(data)[0]),
     ),
 )  # fmt: skip

@@ -5,7 +5,6 @@ from contextlib import contextmanager
 from types import MappingProxyType
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import NOT_A_NAME, check_name, quote_name
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA
 from exdbsql.schema.base.tokens import Token, TokenKind
@@ -29,7 +28,6 @@ class TokenReader:
     ) -> None:
         self.text = text
         self.types = types
-        self.new_syntax: str | None = None
         self.replacements: dict[tuple[int, int], str] = {}
         """By span, the stored names that differ from the text (:mod:`exdbsql.schema.ddl.resolution`)."""
         self._tokens = tokens
@@ -70,24 +68,6 @@ class TokenReader:
             return False
         self._next += len(words)
         return True
-
-    def uses(self, syntax: str) -> None:
-        """Record syntax that the first release cannot parse (see :mod:`exdbsql.schema.ddl.features`)."""
-        self.new_syntax = self.new_syntax or syntax
-
-    def accept_new(self, *words: str) -> bool:
-        """Like `accept`, for keywords that the first release cannot parse."""
-        found = self.accept(*words)
-        if found:
-            self.uses(" ".join(words).upper())
-        return found
-
-    def accept_level_2(self, *words: str) -> bool:
-        """Like `accept`, for keywords that feature level 1 cannot parse."""
-        found = self.accept(*words)
-        if found:
-            needs_level_2(" ".join(words).upper())
-        return found
 
     def accept_one_of(self, *words: str) -> Token | None:
         """Consumes the next token if it is one of these keywords."""
@@ -137,8 +117,7 @@ class TokenReader:
         """Consume identifiers that dots separate. A reserved word is allowed after a dot."""
         parts = [self.name(what)]
         while self.accept_symbol("."):
-            if word := self.accept_one_of(*NOT_A_NAME):
-                self.uses("a reserved word after a dot")
+            word = self.accept_one_of(*NOT_A_NAME)
             parts.append(word.value if word else self.name(what))
         return tuple(parts)
 

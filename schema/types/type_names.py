@@ -9,14 +9,14 @@ from types import MappingProxyType
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types import sql_types as t
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.number_types import NUMERIC_MAX_PRECISION, NUMERIC_MAX_SCALE
-from exdbsql.schema.types.registry import TYPES, TypeDefinition
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType, array_of
 from exdbsql.schema.types.text_types import MAX_LENGTH
 from exdbsql.schema.types.token_reader import TokenReader
@@ -102,7 +102,7 @@ def read_declared_type(reader: TokenReader) -> SqlType:
     if found is None:
         _read_schema(reader, token)
         with reader.at(reader.peek() or token):
-            found = _read_plain_type(reader, reader.take())
+            found = read_plain_type(reader, reader.take())
     if not _read_array_suffix(reader):
         return found
     if isinstance(found, Domain):
@@ -136,23 +136,13 @@ def _plain(name: str) -> SqlType:
     return SqlType(name)
 
 
-def _registered(reader: TokenReader, token: Token, definition: TypeDefinition) -> SqlType:
-    if definition.level == 2:
-        needs_level_2(f"the type {definition.name}")
-    elif definition.level == 1:
-        if uses_old_rules():
-            raise reader.not_supported(f"the type {definition.name}", at=token)
-        reader.uses(f"the type {definition.name}")
-    return _plain(definition.name)
-
-
-def _read_plain_type(reader: TokenReader, token: Token) -> SqlType:
+@overridable
+def read_plain_type(reader: TokenReader, token: Token) -> SqlType:
     name = token.value
     if name in TYPES.by_spelling:
-        return _registered(reader, token, TYPES.by_spelling[name])
+        return _plain(TYPES.by_spelling[name].name)
     if name.startswith("_") and name[1:] in TYPES.by_short_name and is_built_in(name[1:]):
-        needs_level_2(f"the type name {name}")
-        element = _read_plain_type(reader, token._replace(value=name[1:]))
+        element = read_plain_type(reader, token._replace(value=name[1:]))
         return array_of(element)
     if name in _NUMERIC:
         return _numeric(reader)
@@ -185,7 +175,6 @@ def _text_with_length(reader: TokenReader, name: str) -> SqlType:
         reader.expect_symbol(")")
         return t.varchar(length) if varying else t.char(length)
     if name == "bpchar":
-        reader.uses("the type bpchar without a length")
         return SqlType("character", trimmed=True)
     return t.VARCHAR if varying else t.char(1)
 
@@ -209,9 +198,7 @@ def _temporal(reader: TokenReader, name: str) -> SqlType:
 
 def _seconds_precision(reader: TokenReader, name: str) -> int:
     """As in PostgreSQL, a precision above 6 means 6."""
-    precision = _bounded(reader, f"{name} precision", 0, 6 if uses_old_rules() else 2**31 - 1)
-    if precision > 6:
-        reader.uses("a precision above 6 for seconds")
+    precision = _bounded(reader, f"{name} precision", 0, 2**31 - 1)
     return min(precision, 6)
 
 

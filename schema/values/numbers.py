@@ -4,8 +4,8 @@ import math
 from decimal import ROUND_HALF_EVEN, Decimal, InvalidOperation
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import EXACT, new_context
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.float_digits import double_digits, real_digits
 from exdbsql.schema.values.special_numbers import special
@@ -32,9 +32,10 @@ def bounded_numeric(value: Decimal) -> Decimal:
     raise numeric_overflow()
 
 
+@overridable
 def without_exponent(value: Decimal) -> Decimal:
     """A finite value such as 1E+3 as 1000. A positive exponent would reduce the scale of a product."""
-    if value.to_integral_value().same_quantum(value) and not value.same_quantum(_ONE) and follows_level_2():
+    if value.to_integral_value().same_quantum(value) and not value.same_quantum(_ONE):
         return value.quantize(_ONE, context=EXACT)
     return value
 

@@ -8,7 +8,7 @@ from typing import Final
 from zoneinfo import ZoneInfo, available_timezones
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import shortened
 
@@ -98,7 +98,7 @@ _LARGEST_OFFSET_HOURS: Final = 15
 _INVALID_TIME_ZONE_DISPLACEMENT: Final = "22009"
 
 
-class _StandardTime(tzinfo):
+class StandardTime(tzinfo):
     """The time of a place without daylight saving time."""
 
     def __init__(self, key: str) -> None:
@@ -106,17 +106,14 @@ class _StandardTime(tzinfo):
 
     def utcoffset(self, moment: datetime | None) -> timedelta:
         moment = moment or datetime.max
-        if follows_level_2():
-            with suppress(OverflowError):  # a skipped or repeated time takes the offset after the change
-                moment = localized(moment.replace(tzinfo=None), self._place).astimezone(self._place)
-        return self._standard_offset(moment)
+        with suppress(OverflowError):  # a skipped or repeated time takes the offset after the change
+            moment = localized(moment.replace(tzinfo=None), self._place).astimezone(self._place)
+        return self.standard_offset(moment)
 
     def fromutc(self, moment: datetime) -> datetime:
-        if not follows_level_2():
-            return super().fromutc(moment)
-        return moment + self._standard_offset(moment.replace(tzinfo=UTC).astimezone(self._place))
+        return moment + self.standard_offset(moment.replace(tzinfo=UTC).astimezone(self._place))
 
-    def _standard_offset(self, moment: datetime) -> timedelta:
+    def standard_offset(self, moment: datetime) -> timedelta:
         return (self._place.utcoffset(moment) or timedelta()) - (self._place.dst(moment) or timedelta())
 
     def dst(self, moment: datetime | None) -> timedelta:
@@ -144,12 +141,13 @@ def find_zone(name: str) -> tzinfo | None:
     key = _PLACE_OF.get(name) or iana_names().get(name)
     if key is None:
         return None
-    return _StandardTime(key) if name == "msk" else ZoneInfo(key)
+    return StandardTime(key) if name == "msk" else ZoneInfo(key)
 
 
+@overridable
 def named_zone(name: str) -> tzinfo:
     """As `find_zone`; an unknown name is a DataError (22023)."""
-    zone = find_zone("UTC-3" if uses_old_rules() and name.lower() == "msk" else name)
+    zone = find_zone(name)
     if zone is None:
         raise DataError(
             f'time zone "{shortened(name)}" not recognized',

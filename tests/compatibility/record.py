@@ -41,6 +41,7 @@ def record_standalone(folder):
 
 def record_cluster(folder):
     cluster = released.MixedCluster(folder)
+    cluster.commit = released.COMMIT
     cluster.initialize(FIRST_PORT, sample.SCHEMA, is_disk=True)
     try:
         cluster.start_all()

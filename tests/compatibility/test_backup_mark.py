@@ -12,9 +12,10 @@ from waiting import eventually
 def test_a_node_can_be_downgraded_after_a_backup_of_all_nodes(tmp_path):
     cluster = released.MixedCluster(tmp_path / "cluster")
     cluster.initialize(loopback.free_ports(6).start, SAMPLE_SCHEMA, is_disk=True)
-    cluster.upgraded = {0, 1, 2}
+    cluster.upgraded = {0, 2}
     try:
         cluster.start_all()
+        cluster.upgrade(1)
         with cluster.connect(0) as con:
             eventually(lambda: len(con.active_nodes()) == 3)
             assert con.backup(tmp_path / "b", all_nodes=True).nodes == (0, 1, 2)

@@ -32,12 +32,13 @@ def run_current(*arguments):
 @pytest.mark.slow
 def test_clients_of_both_versions(tmp_path):
     port, cluster = free_ports(6).start, released.MixedCluster(tmp_path)
+    cluster.commit = released.COMMIT
     cluster.initialize(port, "", is_disk=False)
-    cluster.upgraded = {0}
     try:
         cluster.start_all()
         embedded = run_current()
+        assert run_current(f"exdb://127.0.0.1:{port}") == embedded
+        cluster.upgrade_together()
         assert released.run(CLIENT, f"exdb://127.0.0.1:{port}") == embedded
-        assert run_current(f"exdb://127.0.0.1:{port + 1}") == embedded
     finally:
         cluster.stop()

@@ -15,9 +15,10 @@ import exdbsql
 CORRECTED = Path(__file__).parent.parent / "differential" / "postgres_answers" / "edge_values.txt"
 OLD, NEW = 0, 2
 UNDER_LEVEL_1 = """
-import contextvars
-from exdbsql.schema.base import coercion_rules
-coercion_rules._version = contextvars.ContextVar("version", default=coercion_rules.LEVEL_1_RULES)
+from exdbsql.engine.compat.rules import LEVEL_1_RULES
+from exdbsql.schema.base.overrides import overriding
+rules = overriding(LEVEL_1_RULES)
+rules.__enter__()
 """
 ANSWER_QUERIES = """
 import json, sys, exdbsql
@@ -58,7 +59,6 @@ def test_all_members_reach_the_same_verdict(tmp_path):
         ExitStack() as stack,
     ):
         old, new = (stack.enter_context(closing(cluster.connect_consistent(node))) for node in (OLD, NEW))
-        old.execute("NOTIFY level_1")
         old.execute("INSERT INTO t VALUES ('1'), ('2'), ('d')")
         with pytest.raises(exdbsql.IntegrityError, match="Until feature level 2 is active"):
             new.execute("INSERT INTO t VALUES ('d')")

@@ -1,15 +1,18 @@
 """DDL that the release of feature level 1 rejects waits for level 2, and its rejected log entries stay rejected."""
 
 import json
+from dataclasses import replace
 
 import pytest
 import released
 
 import exdbsql
 from exdbsql.cluster.replica.agreements import Agreements
-from exdbsql.engine.query.definitions.new_expressions import level_2_use
+from exdbsql.engine.compat.rules import level_2_feature
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.types.sql_types import TEXT
 
 OLD, NEW = 0, 2
 SCHEMA = """
@@ -88,9 +91,22 @@ def test_exactly_the_statements_that_the_release_rejects_need_the_level():
     assert json.loads(failed) == LEVEL_2
     dictionary = Dictionary().with_all(parse_ddl(SCHEMA))
     for text in LEVEL_1:
-        assert level_2_use(text, dictionary).needed_by is None, text
+        assert level_2_feature(text, dictionary) is None, text
         dictionary = dictionary.with_all(parse_ddl(text))
-    assert [text for text in LEVEL_2 if not level_2_use(text, dictionary).needed_by] == []
+    assert [text for text in LEVEL_2 if not level_2_feature(text, dictionary)] == []
+
+
+def test_a_future_function_needs_the_level_without_a_gate(monkeypatch):
+    (length,) = [one for one in REGISTRY.functions["length"] if one.args == (TEXT,)]
+    monkeypatch.setitem(REGISTRY.functions, "future", [replace(length, name="future")])
+    monkeypatch.setitem(REGISTRY.functions, "md5", [replace(length, name="md5", args=(TEXT, TEXT))])
+    for call, feature in (("future('a')", "future()"), ("md5('a', 'b')", "md5(text, text)")):
+        assert level_2_feature(f"CREATE VIEW v AS SELECT {call}", Dictionary()) == f"the function {feature}"
+
+
+def test_an_invalid_statement_gets_its_own_error():
+    with pytest.raises(exdbsql.ProgrammingError, match="function misspelt does not exist"):
+        level_2_feature("CREATE VIEW v AS SELECT misspelt(1)", Dictionary())
 
 
 @pytest.mark.slow

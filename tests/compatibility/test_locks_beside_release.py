@@ -33,9 +33,6 @@ def test_row_locks_during_a_rolling_upgrade(tmp_path):
                     waiter.execute(INCREMENT)
                 holder.execute("LOCK TABLE c IN ACCESS SHARE MODE")
                 holder.commit()
-                for sql in ("NOTIFY a", "SELECT pg_advisory_lock(1)"):
-                    with pytest.raises(exdbsql.NotSupportedError, match="feature level"):
-                        holder.execute(sql)
                 old.execute("SET read_consistency = linearizable")
                 assert old.execute("SELECT n FROM c WHERE id = 1").fetchall() == [(step,)]
         assert not any("unknown kind" in cluster.log(node) for node in range(3))

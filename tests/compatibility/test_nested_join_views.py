@@ -44,16 +44,11 @@ def test_stored_view(tmp_path, source):
         assert connection.execute("SELECT * FROM above").fetchall() == []
 
 
-def test_view_logged_by_a_released_node(tmp_path):
-    with (
-        released.running(tmp_path, TABLE, upgraded={1, 2}) as cluster,
-        cluster.connect_consistent(0) as old,
-        cluster.connect_consistent(2) as new,
-    ):
-        with pytest.raises(exdbsql.NotSupportedError, match="nested JOIN"):
-            new.execute(VIEW)
-        new.execute("CREATE VIEW plain AS SELECT a.spare FROM t a JOIN (t b JOIN t c ON false) ON true")
-        for statement in (VIEW, *LATER):
-            old.execute(statement)
-        new.execute("SELECT * FROM t")
-        assert_kept(new)
+def test_view_in_the_log_of_a_cluster(tmp_path):
+    with released.running(tmp_path, TABLE, is_disk=True, commit=released.COMMIT) as cluster:
+        with cluster.connect_consistent(0) as old:
+            for statement in (VIEW, *LATER):
+                old.execute(statement)
+        cluster.upgrade_together()
+        with cluster.connect_consistent(2) as new:
+            assert_kept(new)

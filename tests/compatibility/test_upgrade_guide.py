@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import released
 
-from exdbsql.cluster.features import LEVEL_0_VERSION, VERSION
+from exdbsql.cluster.features import VERSION
 
 pytestmark = pytest.mark.slow
 
@@ -60,7 +60,9 @@ def loaded_cluster(folder, is_disk, upgraded=()):
             query(cluster, node, f"INSERT INTO reading SELECT {node}, g, 0 FROM generate_series(1, 3) g")
         caches = [query(cluster, node, "SELECT table_digest('cache')") for node in NODES]
         clients = {}
-        for first, program in enumerate([released.python(CLIENT), [sys.executable, "-c", CLIENT]]):
+        for first, program in enumerate(
+            [released.python(CLIENT, released.LEVEL_1_COMMIT), [sys.executable, "-c", CLIENT]]
+        ):
             hosts = ",".join(cluster.address((first + step) % 3) for step in NODES)
             path = folder / f"client{first}"
             with path.open("w") as output:
@@ -112,11 +114,14 @@ def change_version(cluster, node, is_disk, wait_for_commits):
     cluster.upgraded ^= {node}
     cluster.start(node)
     cluster.wait_ready(node)
-    expected = [("active", VERSION if member in cluster.upgraded else LEVEL_0_VERSION, "0") for member in NODES]
+    expected = [
+        ("active", VERSION if member in cluster.upgraded else VERSION.replace("level2", "level1"), "0")
+        for member in NODES
+    ]
 
     def shows_all_members():
         output = command(cluster, node if node in cluster.upgraded else min(cluster.upgraded), STATUS)
-        assert "level 0 is active" in output
+        assert "level 2 is active" not in output
         return ", ready" in output and re.findall(r"\| (active).*?\| (\S+) +\|.*\| +(\S+)", output) == expected
 
     cluster.wait_for(node, shows_all_members)
@@ -139,27 +144,26 @@ def test_upgrade(tmp_path, is_disk, choose):
             if len(cluster.upgraded) == 1:
                 assert "wrote upgrade.backup" in command(cluster, node, BACK_UP)
         command(cluster, node, ACTIVATE)
-        assert "level 1 is active" in command(cluster, node, STATUS)
+        assert "level 2 is active" in command(cluster, node, STATUS)
 
 
 @pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
 def test_downgrade_before_the_activation(tmp_path, is_disk):
-    with loaded_cluster(tmp_path, is_disk, upgraded=NODES) as (cluster, wait_for_commits):
+    with loaded_cluster(tmp_path, is_disk, upgraded={1, 2}) as (cluster, wait_for_commits):
+        change_version(cluster, 0, is_disk, wait_for_commits)
         change_version(cluster, 0, is_disk, wait_for_commits)
 
 
 @pytest.mark.parametrize(
     ("stored", "message"),
-    [("nothing", "the cluster uses feature level 1"), ("log", "IndexError"), ("checkpoint", "snapshot cannot be read")],
+    [("nothing", "the cluster uses feature level 2"), ("log", "IndexError"), ("checkpoint", "snapshot cannot be read")],
 )
 def test_downgrade_after_the_activation_is_refused_and_loses_nothing(tmp_path, stored, message):
     with released.running(tmp_path, SCHEMA, is_disk=stored != "nothing", upgraded=NODES) as cluster:
-        command(cluster, 0, ACTIVATE)
         query(cluster, 0, "CREATE TABLE branch (id integer) WITH (fillfactor = 90)")
         query(cluster, 0, "INSERT INTO branch VALUES (1)")
-        if stored == "checkpoint":  # the receiver of a large exchange writes one when it stops
-            query(cluster, 1, "INSERT INTO reading SELECT 1, g, 0 FROM generate_series(1, 5000) g")
-            query(cluster, 1, "SCATTER reading TO 0")
+        if stored == "checkpoint":
+            query(cluster, 0, "CHECKPOINT")
         assert cluster.terminate(0) == 0
         cluster.upgraded -= {0}
         assert cluster.start(0).wait(30) != 0

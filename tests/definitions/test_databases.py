@@ -9,7 +9,6 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.base.stored_names import stored_name
-from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
@@ -112,8 +111,6 @@ def test_stored_forms(db):
     assert Dictionary().with_all(parse_ddl(known.to_sql())).digest() == known.digest()
     text = "CREATE VIEW public.w AS SELECT a::text, nextval('public.q') FROM public.only_main"
     assert resolved_ddl(text, Names(known))[0] == text
-    for text in ("CREATE SCHEMA s", "CREATE DATABASE d", "DROP SCHEMA public", "DROP TABLE IF EXISTS s.t"):
-        assert new_feature(resolved_ddl(text, Names(known))[0], known)
 
 
 def test_a_start_up_schema_with_schemas():

@@ -1,17 +1,11 @@
-"""DDL that the release rejects waits until all members are upgraded. Other DDL is stored as the release stores it."""
+"""DDL that the first release logged and rejected stays rejected. Other DDL is stored as that release stores it."""
 
 import json
 
-import pytest
 import released
 
-import exdbsql
-import loopback
-from exdbsql.engine.query.definitions.new_expressions import new_expression
-from exdbsql.engine.query.functions.old_functions import ADDED
-from exdbsql.engine.query.functions.registry import REGISTRY
-from exdbsql.schema.ddl.features import new_feature
-from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.engine.compat import text_ddl
+from exdbsql.engine.database import Database
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
 from exdbsql.schema.types import codec
 
@@ -56,16 +50,6 @@ LOGGED_BY_THE_RELEASE = [
     "COMMENT ON COLUMN v.id IS 'x'",
     "COMMENT ON INDEX t_pkey IS 'x'",
 ]
-NEW = [
-    *LOGGED_BY_THE_RELEASE,
-    "ALTER TABLE t ADD CHECK (abs(a) > 0) NOT VALID",
-    "ALTER TABLE t ALTER a ADD GENERATED ALWAYS AS IDENTITY",
-    "CREATE TABLE n9 (a int) WITH (fillfactor = 50)",
-    "CREATE INDEX ON t (b text_pattern_ops)",
-    "CREATE TABLE n12 (c bpchar)",
-    "CREATE VIEW n10 AS VALUES (1)",
-    "COMMENT ON TABLE t IS 'two'\n'parts'",
-]
 APPLY = """
 import json
 from exdbsql.schema import codec
@@ -88,54 +72,12 @@ def without_references(dictionary):
     return {key: value for key, value in dictionary_to_wire(dictionary).items() if key != "references"}
 
 
-def test_exactly_the_statements_that_the_release_rejects_need_the_level():
-    before = Dictionary().with_all(parse_ddl(SCHEMA))
-    failed, digest, packed = json.loads(released.run(APPLY, *SCHEMA.split(";"), *OLD, *NEW))
-    assert failed == NEW
-    gated = [text for text in OLD + NEW if new_feature(text, before) or new_expression(parse_ddl(text)[0], before)]
-    assert gated == NEW
-    after = before.with_all(parse_ddl(";".join(OLD)))
+def test_a_replay_rejects_the_statements_that_the_release_rejects():
+    statements = [*SCHEMA.split(";"), *OLD, *LOGGED_BY_THE_RELEASE]
+    failed, digest, packed = json.loads(released.run(APPLY, *statements))
+    assert failed == LOGGED_BY_THE_RELEASE
+    database = Database(Dictionary())
+    outcomes = [text_ddl.apply_statement(database, at, "ddl", text) for at, text in enumerate(statements, 1)]
+    assert [text for text, error in zip(statements, outcomes, strict=True) if error] == failed
+    after = database.dictionary
     assert (after.digest(), codec.pack(without_references(after)).hex()) == (digest, packed)
-
-
-def test_functions_that_the_release_lacks_are_listed():
-    known = released.run("from exdbsql.engine.query.functions import FUNCTIONS; print(*FUNCTIONS)").split()
-    at_level_1 = {
-        name for name, overloads in REGISTRY.functions.items() if not all(one.is_level_2 for one in overloads)
-    }
-    assert at_level_1 - {*known, "row_to_json"} == ADDED  # the release binds row_to_json without a signature
-
-
-@pytest.fixture
-def cluster(tmp_path):
-    nodes = released.MixedCluster(tmp_path)
-    yield nodes
-    nodes.stop()
-
-
-@pytest.mark.soak
-def test_beside_a_released_node(cluster):
-    cluster.initialize(loopback.free_ports(6).start, SCHEMA, is_disk=True)
-    cluster.upgraded = {0, 1}
-    cluster.start_all()
-    with cluster.connect(2) as old:
-        for text in LOGGED_BY_THE_RELEASE:
-            with pytest.raises(exdbsql.Error):
-                old.execute(text)
-    with cluster.connect(0) as new:
-        for text in OLD:
-            new.execute(text)
-        for new.autocommit in (True, False):
-            for text in NEW:
-                with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 1"):
-                    new.execute(text)
-                new.rollback()
-    cluster.upgrade(2)
-    with cluster.connect(2) as upgraded:
-        for text in NEW:  # A table would already exist if the replay had accepted a rejected entry.
-            upgraded.execute(text)
-    for node in range(3):
-        with cluster.connect(node) as connection:
-            connection.execute(f"CREATE TABLE caught_up{node} (a int)")
-            connection.execute("INSERT INTO n1 DEFAULT VALUES")
-            assert connection.execute("SELECT count(*) FROM n1").fetchall() == [(node + 1,)]

@@ -5,8 +5,9 @@ from contextlib import closing
 import pytest
 
 import exdbsql
-from exdbsql.schema.ddl.features import new_feature
+from exdbsql.engine.compat.level_0.rejected_ddl import new_definition
 from exdbsql.schema.ddl.files import load_schema
+from exdbsql.schema.ddl.parser import parse_ddl
 
 
 @pytest.fixture
@@ -55,15 +56,14 @@ def test_some_clauses_need_a_column(db, sql):
 @pytest.mark.parametrize(
     ("sql", "feature"),
     [
-        ("CREATE TABLE e ()", "a table without columns"),
         ("ALTER TABLE t DROP a, ADD b integer", "a table without columns"),
         ("ALTER TABLE t ADD b integer, DROP a", None),
         ("CREATE VIEW v AS SELECT EXISTS (SELECT FROM t)", None),
         ("CREATE VIEW v AS SELECT a AS select FROM t", None),
     ],
 )
-def test_definitions_need_feature_level_1(sql, feature):
-    assert new_feature(sql, load_schema("CREATE TABLE t (a integer);")) == feature
+def test_definitions_that_level_0_rejects(sql, feature):
+    assert new_definition(*parse_ddl(sql), load_schema("CREATE TABLE t (a integer);")) == feature
 
 
 def test_empty_rows_are_not_taken_for_deletions(db):

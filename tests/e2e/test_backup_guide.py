@@ -133,12 +133,8 @@ def test_beside_the_release(tmp_path):
         cluster.start_all()
         with cluster.connect(1) as old, cluster.connect(0) as new:
             old.execute("INSERT INTO sites VALUES (1, 'a', 'DE')")
-            with pytest.raises(exdbsql.NotSupportedError, match="cannot write backups"):
-                old.backup(tmp_path / "b")
             eventually(lambda: len(new.active_nodes()) == 3)
-            with pytest.raises(exdbsql.ClusterError, match="node 1 runs an older version"):
-                new.backup(tmp_path / "b", all_nodes=True)
-            assert new.backup(tmp_path / "b").rows == 1
+            assert new.backup(tmp_path / "b", all_nodes=True).rows == 1
     finally:
         cluster.stop()
     assert "node-1 is intact" in run(cluster.folder, "exdbsql verify state1")

@@ -62,6 +62,7 @@ def test_standalone_folder(tmp_path, ending):
 @pytest.mark.slow
 def test_cluster_folders(tmp_path):
     cluster = released.MixedCluster(tmp_path)
+    cluster.commit = released.COMMIT
     try:
         cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE other (id integer);", is_disk=True)
         cluster.start_all()
@@ -69,17 +70,7 @@ def test_cluster_folders(tmp_path):
             connection.autocommit = True
             for sql in WRITTEN:
                 connection.execute(sql)
-        cluster.upgrade(2)
-        with cluster.connect(2) as connection:
-            connection.autocommit = True
-            connection.execute("SET read_consistency = linearizable")
-            assert connection.execute("SELECT count(*) FROM handle").fetchall() == [(4,)]
-            with pytest.raises(exdbsql.NotSupportedError, match="evaluate differently"):
-                connection.execute("ALTER TABLE handle ADD COLUMN note text")
-        for node in range(3):
-            cluster.kill(node)
-        cluster.upgraded = {0, 1, 2}
-        cluster.start_all()
+        cluster.upgrade_together()
         for node in range(3):
             with cluster.connect(node) as connection:
                 connection.execute("SET read_consistency = linearizable")

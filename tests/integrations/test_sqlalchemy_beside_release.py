@@ -1,4 +1,4 @@
-"""The SQLAlchemy dialect works on an upgraded member of a mixed cluster, and refuses a released one."""
+"""The SQLAlchemy dialect works on an upgraded member of a mixed cluster, and refuses a server of the first release."""
 
 from datetime import date
 from decimal import Decimal
@@ -14,8 +14,11 @@ def cluster(tmp_path_factory):
         yield nodes
 
 
-def test_released_member(cluster):
-    with pytest.raises(sa.exc.NotSupportedError, match="needs a newer version of the server"):
+def test_server_of_the_first_release(tmp_path):
+    with (
+        released.running(tmp_path, "", commit=released.COMMIT) as cluster,
+        pytest.raises(sa.exc.NotSupportedError, match="needs a newer version of the server"),
+    ):
         sa.create_engine(f"exdbsql://{cluster.address(0)}").connect()
 
 

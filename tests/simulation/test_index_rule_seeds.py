@@ -6,6 +6,7 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import IN_CLUSTER
+from exdbsql.engine.compat.index_rules import _BY_LEVEL as RULES
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication.commit_ids import NAME_BYTES
@@ -26,8 +27,8 @@ class Emails(EngineMachine):
     replica = None
 
     def command(self, rng):
-        if self.replica and self.replica.feature_level >= self.level and rng.random() < 0.1:
-            return text_entry(rng.choice((self.index, self.index, "DROP INDEX address")), rules=self.level + 1)
+        if self.replica and self.replica.feature_level == 1 and rng.random() < 0.1:
+            return text_entry(rng.choice((self.index, self.index, "DROP INDEX address")))
         return super().command(rng)
 
     def _works(self):
@@ -95,10 +96,10 @@ def test_verdicts_follow_the_rules_of_the_active_level(machine, seeds):
 @pytest.mark.parametrize(
     ("rule", "broken"),
     [
-        ("replication.state_machine.CURRENT_RULES", 0),
-        ("replication.state_machine.CURRENT_RULES", 2),
-        ("engine.txn.old_index_rules._old_values", lambda index, version: index),
-        ("engine.txn.old_index_rules.same", lambda *values: True),
+        ("engine.compat.index_rules._BY_LEVEL", {0: RULES[1], 1: RULES[1]}),
+        ("engine.compat.index_rules._BY_LEVEL", {0: RULES[0], 1: RULES[0]}),
+        ("engine.compat.index_rules._different", lambda index, old: index),
+        ("engine.compat.index_rules.same", lambda *values: True),
         ("engine.replication.replicated_state._install_history", lambda *arguments: None),
         ("engine.mvcc.table.TableStore.retired_indexes", lambda store: ()),
         ("engine.replication.replicated_state.CertificationHistory", lambda **options: CertificationHistory()),
@@ -110,7 +111,7 @@ def test_a_broken_rule_is_found(monkeypatch, rule, broken):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("level", [1, 3])
-def test_the_rules_of_level_2_at_another_level_are_found(monkeypatch, level):
-    monkeypatch.setattr("exdbsql.replication.state_machine.LEVEL_2_DDL", level)
+@pytest.mark.parametrize("levels", [(0,), (0, 1, 2)])
+def test_the_rules_of_level_2_at_another_level_are_found(monkeypatch, levels):
+    monkeypatch.setattr("exdbsql.engine.compat.index_rules._BY_LEVEL", {at: RULES[min(at, 1)] for at in levels})
     assert first_failure(range(60), lambda replica: None, Patterns, kind=LateActivation, says="verdict") is not None

@@ -24,7 +24,6 @@ from exdbsql.engine.query.library.number_values import hypothetical_rank
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, JSON, TEXT, array_of
 
@@ -47,7 +46,6 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if not used_rels(call.direct):
         return _added(binder, node, call)
     # The direct arguments differ between groups, so the aggregate only collects the values.
-    needs_level_2(f"a direct argument of {call.name} that uses columns")
     if call.name in HYPOTHETICAL_SETS and any(arg.known_type.is_text for arg in call.direct):
         raise context.unsupported(node, f"a text argument of {call.name} that uses columns")
     values = _added(binder, node, replace(call, name="values", type=TEXT, template="list({0})", direct=(), names=()))
@@ -65,7 +63,6 @@ def _added(binder: ExpressionBinder, node: syntax.Call, call: AggregateCall) -> 
         if any(isinstance(part, Column) and part.rel in (used or ()) for part in walk(call)):
             raise context.error(node, "aggregate function calls cannot be nested", sqlstate.GROUPING_ERROR)
         return binder.add_aggregate(node, call)
-    needs_level_2("an aggregate of an outer query")
     if owner.add_aggregate is None:
         message = "aggregate functions are not allowed in FROM clause of their own query level"
         raise context.error(node, message, sqlstate.GROUPING_ERROR)
@@ -104,9 +101,6 @@ def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Ex
         source = whole_rows.source_of(inner, node.args[0])
         if source is not None:
             found = whole_rows.is_present(inner, node, source)
-            table = source.table
-            if found is not None and not (table and (table.primary_key or any(c.not_null for c in table.columns))):
-                needs_level_2("count() of a row without a NOT NULL column in an outer join")
             return [] if found is None else [Case(BOOLEAN, True, ((found, true()),), null(BOOLEAN))]
     if name == "string_agg" and len(node.args) == 2:
         value = inner.typed(node.args[0], TEXT)

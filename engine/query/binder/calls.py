@@ -23,7 +23,6 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.syntax import nodes as syntax
@@ -119,7 +118,6 @@ def _is_cast(context: StatementContext, node: syntax.Call) -> bool:
 
 
 def _as_cast(node: syntax.Call) -> syntax.Cast:
-    needs_level_2("a type name as a function")
     parts = tuple(filter(None, (node.schema, node.name)))
     is_built_in = node.name in TYPES.by_short_name and node.name != "char"
     text = node.name if is_built_in else ".".join(map(_quoted, parts))

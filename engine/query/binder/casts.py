@@ -12,12 +12,7 @@ from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.semantics import operators, other_dialects
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import (
-    LEVEL_2_RULES,
-    follows_level_2,
-    needs_level_2,
-    rules_version,
-)
+from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
@@ -47,7 +42,7 @@ def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
     if isinstance(operand, syntax.Array) and not operand.elements and target.is_array:
         value = Const(target, False, Array())
     elif isinstance(operand, syntax.Array) and target.is_array:
-        value = operators.cast(context, node, _array_for(binder, operand, target), target)
+        value = operators.cast(context, node, array_for(binder, operand, target), target)
     elif node.is_literal and target.fields is not None and isinstance(operand, syntax.String):
         value = _interval_literal(context, operand, target)
     else:
@@ -69,15 +64,16 @@ def _to_records(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) ->
     return value
 
 
-def _array_for(binder: ExpressionBinder, node: syntax.Array, target: SqlType) -> Expr:
+@overridable
+def array_for(binder: ExpressionBinder, node: syntax.Array, target: SqlType) -> Expr:
     """``ARRAY[...]`` under a cast. Each element is cast by itself, so the elements need no common type."""
     assert target.element is not None
     elements = [
-        _array_for(binder, e, target) if isinstance(e, syntax.Array) and e.elements else binder.bind(e)
+        array_for(binder, e, target) if isinstance(e, syntax.Array) and e.elements else binder.bind(e)
         for e in node.elements
     ]
     is_uniform = len({e.type for e in elements}) == 1 and not any(map(is_relative_constant, elements))
-    if not is_uniform and follows_level_2():
+    if not is_uniform:
         nested = any(e.type is not None and e.type.is_array for e in elements)
         elements = [operators.cast(binder.context, node, e, target if nested else target.element) for e in elements]
     return structures.array_of_elements(binder, node, elements)
@@ -97,7 +93,7 @@ def declared_type(context: StatementContext, node: syntax.TypeName) -> SqlType:
         if isinstance(constant, (syntax.Number, syntax.String)):
             context.literal_value(constant)
     text = node.text
-    known = None if rules_version() < LEVEL_2_RULES else _BUILT_IN.get(text)
+    known = _BUILT_IN.get(text) if active_overrides() is None else None
     if known is not None:
         return known
     name = catalog_functions.system_type_name(node)
@@ -114,7 +110,6 @@ def declared_type(context: StatementContext, node: syntax.TypeName) -> SqlType:
         if error.sqlstate == sqlstate.UNDEFINED_OBJECT:
             row = RECORD if name.removesuffix("[]") == "record" else records.row_type(context, node)
             if row is not None:
-                needs_level_2(records.FEATURE)
                 return array_of(row) if node.is_array else row
         error.position = error.statement = None
         context.located(error, node)

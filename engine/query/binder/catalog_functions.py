@@ -20,14 +20,13 @@ from exdbsql.engine.query.binder.role_functions import (
 from exdbsql.engine.query.binder.system_relations import catalog_source
 from exdbsql.engine.query.catalog.lookups import Lookups, elementwise
 from exdbsql.engine.query.functions.conversions import convert
-from exdbsql.engine.query.functions.information_functions import IDENTIFIER_TYPES, LEVEL_2, SIGNATURES, Overloads
-from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
+from exdbsql.engine.query.functions.information_functions import IDENTIFIER_TYPES, SIGNATURES, Overloads
 from exdbsql.engine.query.functions.signatures import Function, resolve
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.model.search_path import ALL_NAMES, note_names
 from exdbsql.schema.syntax import nodes as syntax
@@ -38,6 +37,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
 
+@overridable
 def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
     """Bind a cast to an object identifier type or to an array of one. Return None for any other cast."""
     target = system_type_name(node.type)
@@ -45,16 +45,11 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
     if kind in ("regconfig", "regdictionary", "tsquery"):
         raise binder.context.unsupported(node, "full-text search")
     if kind == "jsonpath" and not brackets:  # Paths are text, and the functions that take them parse them.
-        refuse_under_old_rules("a cast to jsonpath")
         return operators.cast(binder.context, node, binder.bind(node.operand), TEXT)
     if kind == "oid" and _called(node.operand) == "pg_typeof":
         return _converted(binder.context, binder.bind(node.operand), "regtype", "oid")
-    if kind in ("regproc", "regprocedure") and not follows_level_2():
-        return None  # Level 1 takes them for text.
     if kind not in IDENTIFIER_TYPES:
         return None
-    if brackets or kind == "regrole":
-        refuse_under_old_rules(f"a cast to {target}")
     arg = binder.bind(node.operand)
     if arg.type is None:
         arg = operators.resolved(binder.context, node, arg, array_of(TEXT) if brackets else TEXT)
@@ -134,16 +129,8 @@ def _lookups(context: StatementContext) -> Any:
     return _once(context, "lookups", lambda: Lookups(catalog_source(context)))
 
 
-_ADDED_AT_LEVEL_1: Final = ("_size", "_column_privilege", "acldefault", "temp_schema", "regrole", "regnamespace")
-"""The endings of function names that logged DDL of the first release cannot use."""
-
-
 def _call(binder: ExpressionBinder, node: syntax.Call, overloads: Overloads, result: SqlType) -> Call:
     name = node.name
-    if name.endswith(_ADDED_AT_LEVEL_1):
-        refuse_under_old_rules(f"the function {name}")
-    if name in LEVEL_2 or name.startswith("to_regproc") or (name == "pg_relation_size" and len(node.args) == 2):
-        needs_level_2(f"the function {name}")
     args = [binder.bind(a) for a in node.args]
     if name in INQUIRIES and len(args) == len(overloads[0]) - 1:
         args.insert(0, CURRENT_USER)

@@ -12,7 +12,7 @@ from exdbsql.engine.query.catalog.view_text import with_column_names
 from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
-from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError

@@ -11,7 +11,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import OPERAND
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, TEXT, SqlType
 
@@ -83,16 +83,17 @@ def nullif(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     def case_of(operand: Expr) -> Expr:
         equal = operators.comparison(binder.context, node, "==", operand, right)
         assert isinstance(equal, Compare)
-        result = equal.left if operand.type is None else _as_left_operand(operand, right.type)
+        result = equal.left if operand.type is None else as_left_operand(operand, right.type)
         return Case(result.type, True, ((equal, null(result.type)),), result)
 
     return case_of(left) if left.type is None else evaluated_once(left, case_of)
 
 
-def _as_left_operand(operand: Expr, other: SqlType | None) -> Expr:
+@overridable
+def as_left_operand(operand: Expr, other: SqlType | None) -> Expr:
     """`operand` with the type that PostgreSQL's ``=`` takes on its left, which is the type of NULLIF."""
     own = operand.known_type
-    if other is None or uses_old_rules():
+    if other is None:
         return operand
     if own.is_numeric and not own.is_float and not other.is_integer:
         return convert(operand, promoted(own, other))

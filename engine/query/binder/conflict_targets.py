@@ -56,7 +56,7 @@ def _inferred(context: StatementContext, node: syntax.OnConflict, table: Table, 
     source = table_source(table, alias, context.new_rel())
     scope = Scope(context)
     scope.add(source)
-    if alias != bare_name(table.name):  # Earlier releases knew only the table's own name here.
+    if alias != bare_name(table.name):  # Unlike in PostgreSQL, the table's own name stays valid.
         scope.sources.append(table_source(table, bare_name(table.name), source.rel))
     binder = ExpressionBinder(context, scope, QueryBinder(context), "ON CONFLICT")
     for element in node.elements:

@@ -5,12 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.functions.conversions import apply_modifiers, convert
-from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.library.datetime_values import age_today
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.datetime_types import MAX_SECOND_DIGITS
 from exdbsql.schema.types.sql_types import (
@@ -90,12 +88,11 @@ def _overlaps(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     for i in (1, 3):
         if (kind := ends[i].type) is not None and kind.name == INTERVAL.name:
             if ends[i - 1].type is None:
-                needs_level_2("OVERLAPS of a string and an interval")
                 ends[i - 1] = operators.resolved(context, node, ends[i - 1], TIMESTAMPTZ)
             ends[i] = operators.arithmetic(context, node, "+", ends[i - 1], ends[i])
     unified, target = operators.unify(context, node, ends, "OVERLAPS")
     if target is None or target == DATE:
-        target = TIMESTAMPTZ if target is None and follows_level_2() else TIMESTAMP
+        target = TIMESTAMPTZ if target is None else TIMESTAMP
     if target.name not in (TIMESTAMP.name, TIMESTAMPTZ.name, TIME.name):
         raise operators.no_operator(context, node, "OVERLAPS", (unified[0], unified[2]))
     return binder.call(node, "overlaps", [operators.coerced(context, node, e, target) for e in unified])
@@ -103,7 +100,6 @@ def _overlaps(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 
 def _date(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``date(value)``, which is a cast."""
-    refuse_under_old_rules("the function date()")
     args = [binder.bind(part) for part in node.args]
     if len(args) != 1:
         raise operators.no_function(binder.context, node, "date", args)

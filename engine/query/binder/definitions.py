@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from itertools import product
 from typing import Final
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -16,7 +18,7 @@ from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, table_source
-from exdbsql.schema.base.coercion_rules import bind_stored, old_rules
+from exdbsql.schema.base.overrides import Overrides, bind_stored, fallbacks, overriding
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded_column
@@ -119,22 +121,18 @@ def bound_check(dictionary: Dictionary, table: Table, text: str, rel: int = ROW_
 
 
 def is_corrected(table: Table, definition: IndexDef, dictionary: Dictionary) -> bool:
-    """Whether the two versions of the coercion rules bind the index's expressions to different operations."""
-    return any(binds_differently(text, table, dictionary) for text, _ in index_expressions(definition))
+    """Whether a fallback binds the index's expressions to other operations. Its stored rows may then be duplicates."""
 
-
-def binds_differently(text: str, table: Table, dictionary: Dictionary) -> bool:
-    """Whether the two versions of the coercion rules bind an expression to different operations."""
-
-    def operations(*, old: bool) -> list[str]:
-        with old_rules(old):
+    def operations(text: str, overrides: Overrides | None) -> list[str]:
+        with overriding(overrides):
             _, _, expr = new_expression(text, dictionary, table, 1, "a definition")
         return [part.template for part in walk(expr) if isinstance(part, Call) and part.template != "{0}"]
 
-    try:
-        return operations(old=False) != operations(old=True)
-    except Error:  # applying the definition reports it
-        return False
+    for (text, _), fallback in product(index_expressions(definition), fallbacks()):
+        with suppress(Error):
+            if operations(text, None) != operations(text, fallback):
+                return True
+    return False
 
 
 def check_view(view: View, dictionary: Dictionary) -> list[str]:

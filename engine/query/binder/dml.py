@@ -113,7 +113,7 @@ class ChangeBinder:
         if keys:
             context.require(table, "SELECT")
         if not node.assignments:
-            if node.where is not None:  # Earlier releases accepted this condition, which has no effect.
+            if node.where is not None:  # Unlike in PostgreSQL, this condition is accepted. It has no effect.
                 self.binder(self._target_scope(), "ON CONFLICT").condition(node.where)
             return OnConflict(keys)
         if not keys:

@@ -56,8 +56,8 @@ from exdbsql.engine.query.semantics.in_literals import stranger
 from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
@@ -103,11 +103,12 @@ class ExpressionBinder:
         self.grouping = grouping
         self.sets = sets
         self.windows = windows
+        self._methods = binding_methods()
 
     @recursive
     def bind(self, node: syntax.Expression) -> Expr:
         """The typed expression for a node."""
-        return _METHODS[type(node)](self, node)
+        return self._methods[type(node)](self, node)
 
     def condition(self, node: syntax.Expression) -> Expr:
         """A boolean expression."""
@@ -136,7 +137,6 @@ class ExpressionBinder:
     def column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
         source = whole_rows.source_of(self, node)
         if source is not None:
-            needs_level_2(records.FEATURE)
             return records.whole_row(self, node, source)
         if isinstance(node, syntax.Star):
             return self.misplaced(node)
@@ -245,7 +245,7 @@ class ExpressionBinder:
         if arg.type is None:
             _, target = operators.unify(self.context, node, [arg, *bound_items], "IN")
             arg = operators.resolved(self.context, node, arg, target or TEXT, COMPARE)
-        items = self._of_common_type(node, arg, bound_items, is_run=run is not None)
+        items = self.of_common_type(node, arg, bound_items, is_run=run is not None)
         pairs = [
             operators.comparable(self.context, place, "=", arg, item)
             for place, item in zip(node.items, items, strict=True)
@@ -257,10 +257,11 @@ class ExpressionBinder:
             return InList(BOOLEAN, arg.nullable, compared, runs.items(run, values))
         return InList(BOOLEAN, arg.nullable or any(v.nullable for v in values), compared, tuple(values))
 
-    def _of_common_type(self, node: syntax.InList, arg: Expr, items: list[Expr], *, is_run: bool) -> list[Expr]:
+    @overridable
+    def of_common_type(self, node: syntax.InList, arg: Expr, items: list[Expr], *, is_run: bool) -> list[Expr]:
         """The items of an IN list. Two or more items without columns take the type that they share with `arg`."""
         fixed = {i for i, item in enumerate(items) if not used_rels(item)}
-        if (len(fixed) < 2 and not is_run) or uses_old_rules():
+        if len(fixed) < 2 and not is_run:
             return items
         try:
             target = common_type([arg.type, *(items[i].type for i in fixed)]) or TEXT
@@ -388,7 +389,8 @@ _MISPLACED: Final[dict[type[syntax.Expression], str]] = {
     syntax.NamedArgument: "a named argument",
 }
 _B: Final = ExpressionBinder
-_METHODS: Final[dict[type[syntax.Expression], Callable[[ExpressionBinder, Any], Expr]]] = {
+Methods = dict[type[syntax.Expression], Callable[[ExpressionBinder, Any], Expr]]
+_METHODS: Final[Methods] = {
     **dict.fromkeys(_MISPLACED, _B.misplaced),
     syntax.BitString: _B.bit_string,
     syntax.Star: _B.column,
@@ -424,3 +426,9 @@ _METHODS: Final[dict[type[syntax.Expression], Callable[[ExpressionBinder, Any], 
     syntax.Field: records.field,
     syntax.Call: calls.bind,
 }
+
+
+@overridable
+def binding_methods() -> Methods:
+    """The function that binds each kind of node."""
+    return _METHODS

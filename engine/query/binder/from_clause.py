@@ -11,7 +11,6 @@ from exdbsql.engine.query.binder.system_columns import needs_row_ids, scan_of
 from exdbsql.engine.query.binder.system_relations import system_relation
 from exdbsql.engine.query.binder.table_functions import FunctionsInFrom
 from exdbsql.engine.query.catalog.oids import CATALOGS, class_oid
-from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.functions.session_functions import FUNCTION_VIEWS
 from exdbsql.engine.query.ir.plan import (
     Derived,
@@ -81,8 +80,6 @@ class FromBinder:
         return source
 
     def _table(self, node: syntax.TableRef) -> Plan:
-        if node.only:  # ONLY has no effect, because there is no inheritance.
-            refuse_under_old_rules("FROM ONLY")
         alias, rel = alias_of(node), self.context.new_rel()
         cte = self.queries.ctes.get(node.parts[0]) if len(node.parts) == 1 else None
         if cte is not None:

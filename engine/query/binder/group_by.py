@@ -19,7 +19,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.grouping_sets import Places, SetsOfKeys, is_grouping_set
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import TEXT
 
@@ -34,7 +34,7 @@ class GroupKeys:
         self.sets = sets
         self.has_sets = any(map(is_grouping_set, node.group))
         self._node = node
-        self._context = binder.context
+        self.context = binder.context
         self._binder = ExpressionBinder(binder.context, binder.scope, binder.queries, "GROUP BY", None, sets)
         self._window_rel = window_rel
         self._places: dict[int | Expr, int] = {}
@@ -42,11 +42,9 @@ class GroupKeys:
 
     def bind(self, outputs: list[Output]) -> None:
         """Add the keys to the grouping."""
-        if not self.has_sets and any(isinstance(item, syntax.Row) for item in self._node.group):
-            needs_level_2("a row in GROUP BY")
         if self._node.group:
-            self._key_sets = SetsOfKeys(self._context, lambda item: self._key(item, outputs)).product(self._node.group)
-        if self.has_sets and not self._context.only_checks:  # A stored view stays valid, but cannot be read.
+            self._key_sets = SetsOfKeys(self.context, lambda item: self._key(item, outputs)).product(self._node.group)
+        if self.has_sets and not self.context.only_checks:  # A stored view stays valid, but cannot be read.
             keys = set(self._places.values())
             self.grouping.partial_keys = keys - keys.intersection(*filter(None, self._key_sets))
         if self._node.is_group_distinct:
@@ -69,30 +67,26 @@ class GroupKeys:
 
     def _key(self, item: syntax.Expression, outputs: list[Output]) -> int:
         """The position of an item among the keys."""
-        at = position(self._context, item, sum(not output.hidden for output in outputs), "GROUP BY")
+        at = position(self.context, item, sum(not output.hidden for output in outputs), "GROUP BY")
         if at is None and not (isinstance(item, syntax.ColumnRef) and self._binder.scope.has_column(item.parts[0])):
-            at = named_output(self._context, item, outputs, "GROUP BY")
-        expr = self._checked(item, self._binder.bind(item) if at is None else outputs[at].expr)
+            at = named_output(self.context, item, outputs, "GROUP BY")
+        expr = self.checked_key(item, self._binder.bind(item) if at is None else outputs[at].expr)
         if at is None or not self.has_sets:
             at = next((i for i, output in enumerate(outputs) if output.expr == expr), None)
         if expr.type is None:
-            expr = operators.resolved(self._context, item, expr, TEXT)
+            expr = operators.resolved(self.context, item, expr, TEXT)
         place = self._places.setdefault(expr if at is None else at, len(self._places))
         if place == len(self.grouping.keys):
-            self.grouping.keys.append(operators.sortable(self._context, item, expr))
+            self.grouping.keys.append(operators.sortable(self.context, item, expr))
         return place
 
-    def _checked(self, item: syntax.Expression, expr: Expr) -> Expr:
+    @overridable
+    def checked_key(self, item: syntax.Expression, expr: Expr) -> Expr:
         """A key must not need the groups."""
         parts: Sequence[Expr] = (expr, *(self.sets.calls[at] for at in self.sets.used_in([expr])))
         rels = used_rels(parts)
-        uses_groups = self.grouping.rel in rels or self._window_rel in rels
-        if len(parts) > 1:
-            needs_level_2("a set-returning function in GROUP BY")
-        if self._context.only_checks and uses_groups and not follows_level_2():
-            return expr  # Earlier releases accepted such a view, although no query could read it.
         if self.grouping.rel in rels or any(map(Grouping.is_mask, walk(parts))):
-            raise self._context.error(item, "aggregate functions are not allowed in GROUP BY", sqlstate.GROUPING_ERROR)
+            raise self.context.error(item, "aggregate functions are not allowed in GROUP BY", sqlstate.GROUPING_ERROR)
         if self._window_rel in rels:
-            raise self._context.error(item, "window functions are not allowed in GROUP BY", sqlstate.WINDOWING_ERROR)
+            raise self.context.error(item, "window functions are not allowed in GROUP BY", sqlstate.WINDOWING_ERROR)
         return expr

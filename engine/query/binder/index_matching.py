@@ -41,7 +41,7 @@ from exdbsql.engine.query.parser.lexical import lift_literals
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
-from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef, Table

@@ -15,7 +15,6 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, joined_source, renamed
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
 from exdbsql.schema.syntax import nodes as syntax
 
 if TYPE_CHECKING:
@@ -55,8 +54,6 @@ class JoinBinder:
 
     def _join(self, left: Plan, node: syntax.Join) -> Plan:
         scope, first, middle = self._scope, self._first, _Mark.of(self._scope)
-        if _is_nested(node) and not uses_old_rules():
-            needs_level_2("a nested JOIN without parentheses")  # The first release accepted it, and ignored a table.
         right = self._owner.item(node.right)
         scope.check_names(first.sources, middle.sources, node.right)
         conditions = self._using(node, middle) if node.is_natural or node.using else self._on(node.on)
@@ -68,8 +65,6 @@ class JoinBinder:
             if used_rels(right) & {source.rel for source in relations}:
                 message = "a LATERAL subquery cannot be the right side of this join"
                 raise self._context.error(node.right, message, sqlstate.INVALID_COLUMN_REFERENCE)
-        if node.alias is not None or node.using_alias is not None:
-            needs_level_2("an alias for a join")
         if node.using_alias is not None:
             merged = scope.visible[first.visible : first.visible + len(node.using)]
             scope.sources.append(joined_source(node.using_alias, self._context.new_rel(), merged, node.using))
@@ -147,14 +142,6 @@ class JoinBinder:
         if own is None or target is None or own.name == target.name or own.is_text or target.is_integer:
             return chosen
         return Visible(a.name, None, 0, convert(replace(chosen.expr(), nullable=True), target))
-
-
-def _is_nested(node: syntax.Join) -> bool:
-    """Whether the right side is a join without parentheses. ``a JOIN b CROSS JOIN c ON ...`` needs no nesting."""
-    inner = node.right
-    if not isinstance(inner, syntax.Join) or inner.is_parenthesized:
-        return False
-    return bool(inner.on or inner.using or inner.is_natural or node.using or node.kind != "inner")
 
 
 def _made_optional(scope: Scope, plan: Plan, relations: Sequence[Source], sources: Sequence[Source]) -> Plan:

@@ -37,7 +37,7 @@ def _populate(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 
 
 def _base(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
-    """``NULL::table`` with a plain name is valid in FROM at every feature level, unlike other rows."""
+    """``NULL::table`` with a plain name gives only the columns here, and is not bound as a row."""
     if isinstance(node, syntax.Cast) and isinstance(node.operand, syntax.Null) and not node.type.is_array:
         is_plain = binder.clause == "functions in FROM" and node.type.parts == (node.type.parts[-1].lower(),)
         kind = records.row_type(binder.context, node.type) if is_plain else None

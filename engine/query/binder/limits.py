@@ -8,12 +8,11 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Coalesce, Const, Expr
-from exdbsql.engine.query.ir.plan import Limit, LimitWithTies, OrderColumn, Plan, used_rels
+from exdbsql.engine.query.ir.plan import Limit, LimitWithTies, OrderColumn, Plan
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT
 
@@ -40,8 +39,6 @@ class Limits:
             if value is None or isinstance(value, syntax.Null):
                 return None
             bound = ExpressionBinder(context, Scope(context, parent), queries, clause).bind(value)
-            if parent is not None and used_rels(bound):
-                needs_level_2(f"a column in {clause}")
             return operators.assigned(context, value, bound, BIGINT, clause)
 
         limit = count(node.limit, "LIMIT")

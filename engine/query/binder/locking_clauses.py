@@ -37,7 +37,6 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
@@ -115,8 +114,6 @@ class Locking:
         self._inherited = inherited
         self._own = node.locks
         self._below: dict[int, tuple[InheritedClause, tuple[OutputColumn, ...]]] = {}
-        if self._own:
-            needs_level_2("a locking clause in a view")
 
     def for_query(self, alias: str, *, is_view: bool) -> InheritedClause | None:
         """The clause that a view or subquery in FROM inherits. Call `add_query` once it is bound."""

@@ -5,8 +5,6 @@ from typing import Final
 
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
-from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.syntax import nodes as syntax
 
 _PATH: Final = "target path vars={} silent=false"
@@ -58,8 +56,6 @@ def positional(context: StatementContext, node: syntax.Call) -> syntax.Call:
         message = f'function {node.name} does not exist with these arguments, of which one is named "{min(named)}"'
         hint = f"its parameters are {', '.join(name for name, _, _ in parameters)}" if parameters else None
         raise context.error(node, message, sqlstate.UNDEFINED_FUNCTION, hint)
-    if node.name != "make_interval" or any(token.is_symbol(":=") for token in scan(context.text)):
-        needs_level_2("a named argument")
     return replace(node, args=args)
 
 

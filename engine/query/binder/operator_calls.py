@@ -10,7 +10,6 @@ from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, CIDR, DOUBLE, INET, INTEGER, NUMERIC, TEXT
 
@@ -101,8 +100,6 @@ def prefix(binder: ExpressionBinder, node: syntax.Prefix) -> Expr:
             raise operators.ambiguous(context, node, "~", 1)
         case "~" if arg.known_type.is_integer:
             return Call(arg.type, arg.nullable, "~", "(~{0})", (arg,))
-        case "@" if uses_old_rules():
-            raise context.unsupported(node, "the operator @")
         case "@":
             return binder.call(node, "abs", [arg])
         case "|/":

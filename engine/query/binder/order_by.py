@@ -13,7 +13,6 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.collations import is_icu
 from exdbsql.schema.types.sql_types import TEXT
@@ -44,7 +43,7 @@ class OrderBinder:
         keys = []
         for item in order:
             node = item.value
-            if isinstance(node, syntax.Collate) and (uses_old_rules() or not is_icu(node.name)):
+            if isinstance(node, syntax.Collate) and not is_icu(node.name):
                 node = node.operand
             place = position(self.context, node, len(columns), "ORDER BY")
             if place is None and isinstance(node, syntax.ColumnRef) and len(node.parts) == 1:
@@ -80,7 +79,7 @@ class OrderBinder:
 
 def position(context: StatementContext, node: syntax.Expression, width: int, clause: str) -> int | None:
     """The output column that a constant selects, from 0. None if the key is no constant."""
-    if isinstance(node, syntax.String) and clause == "GROUP BY":  # Earlier releases grouped by the string.
+    if isinstance(node, syntax.String) and clause == "GROUP BY":  # Unlike in PostgreSQL, a string is a valid key.
         return None
     if not isinstance(node, (syntax.Number, syntax.String)):
         return None

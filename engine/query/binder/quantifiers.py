@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder import operator_calls, rows, structures, texts
 from exdbsql.engine.query.functions.conversions import compared_as
-from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Case, Column, Const, Expr, IsNull, Not, Quantified, null, true
 from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Plan, Project, output_columns
 from exdbsql.engine.query.library import array_values as arrays
@@ -16,7 +15,6 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import COMPARE
 from exdbsql.engine.query.semantics.outputs import comparable_with_query, settle
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, array_of
 
@@ -39,7 +37,6 @@ def bind(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
 def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Query) -> Expr:
     context, op = binder.context, operators.COMPARISONS.get(node.op)
     if node.op in texts.MATCH_OPERATORS:
-        refuse_under_old_rules("a pattern match with ANY or ALL of a subquery")
         return texts.match_quantified(context, node, binder.bind(node.left), structures.array_of_query(binder, query))
     if rows.is_row(node.left) and (node.op, node.is_all) in (("=", False), ("<>", True)):
         found = binder.in_query(node, node.left, query)
@@ -75,7 +72,7 @@ def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
     if left.type is None:
         left = operators.resolved(context, node, left, element, COMPARE)
     a, b = operators.operand_types(context, node, op, left, Const(element, True, None))
-    args = compared_as(left, a), items if uses_old_rules() and element.is_text else compared_as(items, array_of(b))
+    args = compared_as(left, a), compared_as(items, array_of(b))
     function = _COMPARE[op]
     names = (("quantified_array", arrays.quantified_array), (f"compare_{function.__name__}", function))
     template = f"quantified_array({{0}}, {{1}}, compare_{function.__name__}, {node.is_all})"
@@ -91,6 +88,5 @@ def _applied(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, righ
 
 def _for_each(node: syntax.Quantified, source: Plan, test: Expr) -> Expr:
     """``true = ANY (SELECT test FROM source)``, or ALL."""
-    needs_level_2(f"this use of {node.op} with ANY or ALL")
     tests = Project(source, (test,), (OutputColumn("test", BOOLEAN, test.nullable),), 1)
     return Quantified(BOOLEAN, True, "==", true(), tests, node.is_all)

@@ -24,7 +24,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs, projected, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import bind_stored, needs_level_2
+from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_query
@@ -60,8 +60,6 @@ class QueryBinder:
             return SelectBinder(self, node, parent, inherited).bind()
         locking_clauses.check_not_locked(node, inherited)
         if isinstance(node, syntax.Values) and node.order:  # Its sort keys may be any expressions.
-            if not all(isinstance(key.value, (syntax.Number, syntax.ColumnRef, syntax.Collate)) for key in node.order):
-                needs_level_2("an expression in the ORDER BY of VALUES")
             return self.body(_selected(node), parent)
         if isinstance(node, syntax.SetOperation):
             plan = self._set_operation(node, parent)

@@ -17,7 +17,6 @@ from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.scope import Source, Visible
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import NUMBERED_ELEMENT
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType, record_of
@@ -45,7 +44,6 @@ def only_if(condition: Expr | None, record: Expr) -> Expr:
 
 def constructor(binder: ExpressionBinder, node: syntax.Row) -> Expr:
     """``ROW(...)`` or ``(a, b)``."""
-    needs_level_2(FEATURE)
     return of_fields(binder.context, constructor_fields(binder, node))
 
 
@@ -54,8 +52,6 @@ def constructor_fields(binder: ExpressionBinder, node: syntax.Row) -> list[Expr]
     fields: list[Expr] = []
     for part in node.fields:
         expanded = star_fields(binder, part)
-        if expanded is not None:
-            needs_level_2("a star in a row constructor")
         fields += [binder.bind(part)] if expanded is None else [expr for _, expr in expanded]
     return fields
 
@@ -68,7 +64,7 @@ def whole_row(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Ex
 
 
 def argument(binder: ExpressionBinder, node: syntax.Expression, function: str) -> Expr:
-    """An argument of a function. The JSON functions take rows at every feature level."""
+    """An argument of a function. The JSON functions take rows without binding them as values."""
     if "json" in function:
         if (source := whole_rows.source_of(binder, node)) is not None:
             return whole_row(binder, node, source)

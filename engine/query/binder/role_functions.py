@@ -6,7 +6,6 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.system_views import find_system_view
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey
@@ -29,8 +28,6 @@ INQUIRIES: Final = {f"has_{kind}_privilege": kind for kind in ("table", "sequenc
 
 def user(binder: "ExpressionBinder", node: syntax.ValueKeyword) -> Expr:
     """Bind ``current_user``, one of its synonyms, or ``session_user``."""
-    if uses_old_rules():  # Logged DDL that the first release rejected must fail again.
-        raise binder.context.unsupported(node, "current_user")
     return _SESSION_USER if node.name == "session_user" else CURRENT_USER
 
 

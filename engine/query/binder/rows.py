@@ -27,7 +27,7 @@ from exdbsql.engine.query.library.row_order import ordered_as
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.single_evaluation import all_evaluated_once, may_be_repeated
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
@@ -76,11 +76,17 @@ def comparison(binder: ExpressionBinder, node: syntax.Operator, op: str) -> Expr
             message = f"subquery has too {'many' if len(right) > len(left) else 'few'} columns"
             raise binder.context.error(node.right, message, sqlstate.SYNTAX_ERROR)
         has_whole_row = any(whole_rows.source_of(binder, side) for side in (node.left, node.right))
-        if not has_whole_row or not follows_level_2():
-            _check_widths(binder, node, left, right)
+        if not has_whole_row:
+            check_widths(binder, node, left, right)
             return compared(binder, node, op, left, right)
-    if not (isinstance(left, list) and isinstance(right, list)):
-        needs_level_2(records.FEATURE)
+    return compared_as_records(binder, node, op, sides)
+
+
+@overridable
+def compared_as_records(
+    binder: ExpressionBinder, node: syntax.Operator, op: str, sides: list[list[Expr] | Expr]
+) -> Expr:
+    """A comparison of two operands as values, in which NULL fields are equal."""
     a, b = _as_records(binder, node, op, sides)
     return Compare(BOOLEAN, a.nullable or b.nullable, op, a, b)
 
@@ -117,7 +123,7 @@ def _as_records(
     return operators.comparable(context, node, op, *made)
 
 
-def _check_widths(binder: ExpressionBinder, node: syntax.Expression, left: list[Expr], right: list[Expr]) -> None:
+def check_widths(binder: ExpressionBinder, node: syntax.Expression, left: list[Expr], right: list[Expr]) -> None:
     if len(left) != len(right):
         raise binder.context.error(node, "unequal number of entries in row expressions", sqlstate.SYNTAX_ERROR)
     if not left:
@@ -129,7 +135,7 @@ def in_list(binder: ExpressionBinder, node: syntax.InList) -> Expr:
     left = values(binder, node.operand, None)
     items = [(item, values(binder, item, len(left))) for item in node.items]
     for item, right in items:
-        _check_widths(binder, item, left, right)
+        check_widths(binder, item, left, right)
 
     def any_equal(row: list[Expr]) -> Expr:
         equal = [compared(binder, item, "==", row, right) for item, right in items]
@@ -183,7 +189,6 @@ def is_null(binder: ExpressionBinder, node: syntax.IsNull) -> Expr:
 def distinct_from(binder: ExpressionBinder, node: syntax.IsDistinct) -> Expr:
     """``row IS [NOT] DISTINCT FROM row``."""
     if not (is_row(node.left) and is_row(node.right)):
-        needs_level_2(records.FEATURE)
         sides = [
             values(binder, one, None) if has_fields(binder, one) else binder.bind(one)
             for one in (node.left, node.right)

@@ -22,7 +22,6 @@ from exdbsql.engine.query.binder.order_by import OrderBinder
 from exdbsql.engine.query.binder.select_list import bind_targets
 from exdbsql.engine.query.binder.set_returning import SetCalls
 from exdbsql.engine.query.binder.windows import WindowCalls
-from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Cut, Distinct, Filter, OrderColumn, OutputColumn, Plan, Project, Sort, Window
 from exdbsql.engine.query.semantics import operators
@@ -53,8 +52,6 @@ class SelectBinder:
         context, node = self._context, self._node
         if node.into is not None:
             raise context.error(node.into, "SELECT ... INTO is not allowed here", sqlstate.SYNTAX_ERROR)
-        if not node.targets:
-            refuse_under_old_rules("a SELECT without columns")
         plan = FromBinder(context, self._scope, self._queries, self._locking).bind(node.from_)
         if node.where is not None:
             plan = Filter(plan, (ExpressionBinder(context, self._scope, self._queries, "WHERE").condition(node.where),))

@@ -13,7 +13,6 @@ from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, ProjectSet, rewrite, walk
 from exdbsql.engine.query.library.record_values import as_records
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import record_of
 from exdbsql.schema.values.record import Shape
@@ -29,10 +28,7 @@ class SetCalls:
 
     def add(self, node: syntax.Node, call: Call, found: Resolved) -> Expr:
         """Register a call and return its result column."""
-        if any(isinstance(arg, Column) and arg.rel == self.rel for arg in call.args):
-            needs_level_2("a nested set-returning function")
         if len(found.columns) != 1:
-            needs_level_2(f"{call.name} outside of FROM")
             names = ("as_records", as_records), ("shape", Shape(found.columns))
             call = Call(
                 record_of(found.columns), call.nullable, call.name, "as_records(shape, {0})", (call,), names=names

@@ -12,7 +12,6 @@ from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import CatalogType
@@ -73,7 +72,7 @@ def count_nulls(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     args = [binder.typed(a) for a in node.args]
     test = "is None" if node.name == "num_nulls" else "is not None"
     parts = " + ".join(f"({{{i}}} {test})" for i in range(len(args))) or "0"
-    if len(args) == 1 and follows_level_2():
+    if len(args) == 1:
         parts = f"int{parts}"
     return Call(INTEGER, False, node.name, f"({parts})", tuple(args), strict=False)
 

@@ -13,7 +13,6 @@ from exdbsql.engine.query.library.json_texts import is_json as text_is_json
 from exdbsql.engine.query.library.jsonb_reading import jsonb_path
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import CHAR, is_vector
 from exdbsql.schema.types.sql_types import (
@@ -144,7 +143,7 @@ def _member(binder: ExpressionBinder, arg: Expr, keys: Sequence[syntax.Expressio
             raise binder.context.error(
                 node, "subscript type is not supported", sqlstate.DATATYPE_MISMATCH, "use a text or integer subscript"
             )
-        if not is_name and isinstance(found, Call) and follows_level_2():
+        if not is_name and isinstance(found, Call):
             names = (("jsonb_path", jsonb_path),)
             found = Call(JSONB, True, "subscript", "jsonb_path({0}, [str({1})])", found.args, names=names)
         arg = found

@@ -18,7 +18,6 @@ from exdbsql.engine.query.library.row_versions import row_identifier, row_versio
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
@@ -63,7 +62,6 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
     source = _owner(scope, node)
     if source is None or source.system is None:
         return scope.resolve(node)
-    needs_level_2(f"the column {name}")
     if source.on_read is not None:
         source.on_read()
     if name == "xmax":

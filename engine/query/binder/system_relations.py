@@ -10,13 +10,12 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS, is_required
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.system_views import find_system_view
-from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Plan, Project
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.search_path import ALL_NAMES, note_names
@@ -39,6 +38,7 @@ def catalog_source(context: StatementContext) -> CatalogSource:
     return source
 
 
+@overridable
 def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
     """Add a system relation, sequence or unpopulated materialized view to the scope. Return None for other names."""
     context, dictionary = binder.context, binder.context.dictionary
@@ -56,7 +56,6 @@ def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel
         oid, read = oids.class_oid(stored), _sequence_reader(context, stored)
         columns = [(column.name, column.type) for column in SEQUENCE_COLUMNS]
     elif (view := find_system_view(schema, parts[-1])) is not None:
-        needs_level_2("a view of the system catalogs")
         rows = [] if context.only_checks else view.rows(catalog_source(context))  # They describe the view too.
         oid, read = oids.CATALOGS.get(parts[-1], 0), _reader(rows)
         columns = view.columns
@@ -116,7 +115,6 @@ def table_oid(scope: Scope, node: syntax.ColumnRef) -> Expr:
 
 
 def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef) -> Expr | None:
-    refuse_under_old_rules("tableoid")
     table = source.table
     if table is None:
         return context.made.get(f"tableoid {source.rel}")

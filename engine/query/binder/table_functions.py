@@ -16,7 +16,7 @@ from exdbsql.engine.query.library.record_values import record_fields
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, TEXT, SqlType
 from exdbsql.schema.values.record import Shape
@@ -68,18 +68,11 @@ class FunctionsInFrom:
         if typed and (len(calls) > 1 or calls[0][1] or (node.with_ordinality and node.is_rows_from)):
             message = "this ROWS FROM cannot have a column definition list after its alias"
             raise self.context.error(alias, message, sqlstate.SYNTAX_ERROR, "give each function its own list")
-        if any(own for _, own in calls):
-            needs_level_2("a column definition list in ROWS FROM")
         functions = [self._function(call, own or typed) for call, own in calls]
         first, name = functions[0], (alias and alias.name) or functions[0].name
         columns = [column for function in functions for column in function.columns]
         is_scalar = len(functions) == 1 and first.is_scalar
-        # The alias names the column, unless the function's result has a name of its own, such as "value".
-        if (
-            is_scalar
-            and alias is not None
-            and (columns[0].name == first.name or alias.columns or not follows_level_2())
-        ):
+        if is_scalar and alias is not None and alias_names_column(alias, first.name, columns[0].name):
             columns[0] = replace(columns[0], name=name)
         if node.with_ordinality:
             columns.append(OutputColumn("ordinality", BIGINT, False))
@@ -165,3 +158,9 @@ def _single_unnests(node: syntax.Expression) -> list[syntax.Expression]:
     if isinstance(node, syntax.Call) and node.name == "unnest" and len(node.args) > 1 and _is_plain(node):
         return [replace(node, args=[arg]) for arg in node.args]
     return [node]
+
+
+@overridable
+def alias_names_column(alias: syntax.Alias, function: str, column: str) -> bool:
+    """Whether the alias names the only column. A result may have a name of its own, such as ``value``."""
+    return column == function or bool(alias.columns)

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder import variadic
-from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Expr, Not
 from exdbsql.engine.query.library.array_values import quantified_array
 from exdbsql.engine.query.library.similar_patterns import similar_to
@@ -16,7 +15,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_derivation import with_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2, uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.sql_types import BOOLEAN, BYTEA, INET, TEXT, array_of
@@ -35,12 +34,13 @@ _OPERATORS: Final = {"~~": "like", "~~*": "ilike", "~": "regexp_like", "~*": "re
 MATCH_OPERATORS: Final = {negation + op: name for op, name in _OPERATORS.items() for negation in ("", "!")}
 
 
-def _text(context: StatementContext, node: syntax.Node, arg: Expr, what: str, *, padded: bool = False) -> Expr:
+@overridable
+def text_argument(context: StatementContext, node: syntax.Node, arg: Expr, what: str, *, padded: bool = False) -> Expr:
     """An argument that must be a text. With `padded`, a char(n) keeps its trailing spaces."""
     if arg.type is not None and not arg.type.is_text:
         message = f"argument of {what.upper()} must be type text, not {arg.type}"
         raise context.error(node, message, sqlstate.UNDEFINED_FUNCTION, "cast it: CAST(... AS text)")
-    if padded and arg.type is not None and not uses_old_rules():
+    if padded and arg.type is not None:
         return arg
     return operators.implicit(context, node, arg, TEXT, f"argument of {what.upper()}")
 
@@ -58,12 +58,11 @@ def match_operator(context: StatementContext, node: syntax.Operator, left: Expr,
 
 def _match(context: StatementContext, node: syntax.Node, name: str, operands: list[Expr], negated: bool) -> Expr:
     if name == "like" and any(arg.type == BYTEA for arg in operands):
-        needs_level_2("LIKE of bytea")
         operands = [
             _as_characters(operators.implicit(context, node, arg, BYTEA, "argument of LIKE")) for arg in operands
         ]
     args = tuple(
-        _text(context, node, arg, name if i < 2 else "ESCAPE", padded=i == 0) for i, arg in enumerate(operands)
+        text_argument(context, node, arg, name if i < 2 else "ESCAPE", padded=i == 0) for i, arg in enumerate(operands)
     )
     template = f"{name}({{0}}, {{1}}, check_escape({{2}}))" if len(args) == 3 else f"{name}({{0}}, {{1}})"
     names = (("similar_to", similar_to),) if name == "similar_to" else ()
@@ -79,8 +78,8 @@ def _as_characters(data: Expr) -> Expr:
 def match_quantified(context: StatementContext, node: syntax.Quantified, left: Expr, patterns: Expr) -> Expr:
     """One of `MATCH_OPERATORS` with ANY or ALL of an array."""
     name, negated = MATCH_OPERATORS[node.op], node.op.startswith("!")
-    every = node.is_all != (negated and not uses_old_rules())  # x NOT LIKE ALL (...) is NOT (x LIKE ANY (...))
-    left = _text(context, node, left, name, padded=True)
+    every = node.is_all != negated  # x NOT LIKE ALL (...) is NOT (x LIKE ANY (...))
+    left = text_argument(context, node, left, name, padded=True)
     patterns = operators.implicit(context, node.right, patterns, array_of(TEXT), f"argument of {name.upper()}")
     names = (("quantified_array", quantified_array), (f"match_{name}", _MATCHERS[name]))
     template = f"quantified_array({{0}}, {{1}}, match_{name}, {every})"
@@ -94,17 +93,15 @@ def collate(binder: ExpressionBinder, node: syntax.Collate) -> Expr:
     context, name = binder.context, node.name
     if not is_collation(name):
         raise context.unsupported(node, f'the collation "{name}"')
-    if name not in ("C", "POSIX", "ucs_basic", "default"):
-        refuse_under_old_rules(f'the collation "{name}"')
-    return with_collation(context, _text(context, node, binder.bind(node.operand), "COLLATE", padded=True), name)
+    return with_collation(
+        context, text_argument(context, node, binder.bind(node.operand), "COLLATE", padded=True), name
+    )
 
 
 def _substring(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """String constants after the first argument select the forms that take a pattern."""
     constants = [part for part in node.args[1:] if not isinstance(part, syntax.Null)]
     has_pattern = bool(constants) and all(isinstance(part, syntax.String) for part in constants)
-    if has_pattern and len(constants) < len(node.args) - 1:
-        has_pattern = follows_level_2()
     args = [binder.typed(part) if i and has_pattern else binder.bind(part) for i, part in enumerate(node.args)]
     return binder.call(node, "substring", args)
 
@@ -125,7 +122,7 @@ def _concat(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         elif bound.type == INET:  # Unlike a cast, the output omits a netmask of full length.
             bound = Call(TEXT, bound.nullable, "cast", "str({0})", (bound,))
         is_text = bound.type is not None and bound.type.is_text  # a char(n) keeps its trailing spaces
-        args.append(bound if is_text and not uses_old_rules() else operators.coerced(binder.context, part, bound, TEXT))
+        args.append(bound if is_text else operators.coerced(binder.context, part, bound, TEXT))
     name = node.name
     if len(args) <= (name == "concat_ws"):
         raise binder.context.error(node, f"function {name} needs more arguments", sqlstate.UNDEFINED_FUNCTION)

@@ -11,7 +11,6 @@ from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import elements_of
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, array_of
 
@@ -45,7 +44,7 @@ def call(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     every = ", ".join([*slots, spread])
     rest = "".join(f"{slot}, " for slot in (*slots[1:], spread))
     template = found.function.template.replace("{all}", every).replace("{rest}", rest)
-    if "_build_" in name and follows_level_2():  # format() takes a NULL array for an empty one
+    if "_build_" in name:  # format() takes a NULL array for an empty one
         template = f"(None if {{{len(args)}}} is None else {template})"
     return replace(made, template=template, args=(*made.args[:-1], items), nullable=True, names=(*made.names, *_NAMES))
 

@@ -27,8 +27,8 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import (
     BIGINT,
@@ -181,9 +181,9 @@ class WindowCalls:
             sides.append((kind, bound.kind == "preceding", offset))
         self._check_bounds(node, sides)
         if mode == "range" and any(kind == "offset" for kind, _, _ in sides):
-            order = self._range_order(node, order)
+            order = self.range_order(node, order)
         bounds = [
-            FrameBound(kind, before, self._offset(node, mode, offset, order) if offset is not None else None)
+            FrameBound(kind, before, self.frame_offset(node, mode, offset, order) if offset is not None else None)
             for kind, before, offset in sides
         ]
         return order, WindowFrame(mode, bounds[0], bounds[1], node.exclude or "no others")
@@ -202,7 +202,8 @@ class WindowCalls:
         if problem is not None:
             raise self.context.error(node, problem, sqlstate.WINDOWING_ERROR)
 
-    def _range_order(self, node: syntax.Node, order: tuple[SortKey, ...]) -> tuple[SortKey, ...]:
+    @overridable
+    def range_order(self, node: syntax.Node, order: tuple[SortKey, ...]) -> tuple[SortKey, ...]:
         if len(order) != 1:
             raise self.context.error(
                 node,
@@ -214,13 +215,13 @@ class WindowCalls:
         if kind == DATE:
             return (replace(key, expr=convert(key.expr, TIMESTAMP)),)
         if kind.name == TIME.name:
-            needs_level_2("RANGE with an offset for the type time")
             return (replace(key, expr=convert(key.expr, INTERVAL)),)
         if not (kind.is_numeric or kind.is_temporal or kind.name == INTERVAL.name):
             raise self.context.unsupported(node, f"RANGE with an offset for the type {kind}")
         return order
 
-    def _offset(self, node: syntax.Node, mode: str, offset: Expr, order: tuple[SortKey, ...]) -> Expr:
+    @overridable
+    def frame_offset(self, node: syntax.Node, mode: str, offset: Expr, order: tuple[SortKey, ...]) -> Expr:
         if used_rels(offset):
             raise self.context.error(
                 node, f"argument of {mode.upper()} must not contain variables", sqlstate.INVALID_COLUMN_REFERENCE
@@ -229,7 +230,7 @@ class WindowCalls:
             return operators.implicit(self.context, node, offset, BIGINT, f"argument of {mode.upper()}")
         kind = order[0].expr.known_type
         wanted = INTERVAL if kind.is_temporal or kind.name == INTERVAL.name else kind
-        if offset.type is not None and offset.type.is_float and kind.name == NUMERIC.name and follows_level_2():
+        if offset.type is not None and offset.type.is_float and kind.name == NUMERIC.name:
             raise self.context.unsupported(node, f"RANGE with an offset of type {offset.type} for the type numeric")
         if offset.type is not None and offset.type.is_numeric and wanted.is_numeric:
             unified, _ = operators.unify(self.context, node, [offset, Const(wanted, True, None)], "RANGE")

@@ -20,7 +20,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
 
@@ -79,7 +79,7 @@ class CommonTables:
         if node is None:
             return outer
         inner = outer.nested()
-        for cte in self._in_order(node):
+        for cte in self.in_order(node):
             number = self.context.new_cte()
             if isinstance(cte.statement, syntax.Query):
                 inner.ctes[cte.name] = self._query(cte, cte.statement, number, inner, parent, node.is_recursive)
@@ -88,7 +88,7 @@ class CommonTables:
             if bind_change is None:
                 message = "WITH clause containing a data-modifying statement must be at the top level"
                 raise self.context.error(cte, message, sqlstate.FEATURE_NOT_SUPPORTED)
-            if node.is_recursive and cte.name in _free_names(cte.statement):
+            if node.is_recursive and cte.name in free_names(cte.statement):
                 message = f'recursive query "{cte.name}" must not contain data-modifying statements'
                 raise self.context.error(cte, message, sqlstate.INVALID_RECURSION)
             change = bind_change(cte.statement, self.define(cte.statement.with_, inner, parent))
@@ -109,7 +109,8 @@ class CommonTables:
         ctes, table_rels = zip(*reversed(kept), strict=True)
         return With(ctes, body, table_rels)
 
-    def _in_order(self, node: syntax.With) -> Sequence[syntax.CommonTable]:
+    @overridable
+    def in_order(self, node: syntax.With) -> Sequence[syntax.CommonTable]:
         """The tables in the order in which they can be bound. With RECURSIVE, a table may read a later one."""
         named: dict[str, syntax.CommonTable] = {}
         for cte in node.tables:
@@ -119,12 +120,12 @@ class CommonTables:
         if not node.is_recursive or len(named) == 1:
             return node.tables
         needs = {
-            name: [other for other in _free_names(cte.statement) if other != name and other in named]
+            name: [other for other in free_names(cte.statement) if other != name and other in named]
             for name, cte in named.items()
         }
         names = list(named)
         reads_ahead = any(names.index(other) > at for at, name in enumerate(names) for other in needs[name])
-        if not reads_ahead or not follows_level_2():
+        if not reads_ahead:
             return node.tables
         try:
             return [named[name] for name in TopologicalSorter(needs).static_order()]
@@ -140,7 +141,7 @@ class CommonTables:
         parent: Scope | None,
         may_recurse: bool,
     ) -> CommonTable:
-        if may_recurse and cte.name in _free_names(query):
+        if may_recurse and cte.name in free_names(query):
             plan = self._recursive(cte, query, number, queries, parent)
         else:
             plan = settle(self.context, queries.bind(query, parent))
@@ -184,13 +185,11 @@ class CommonTables:
         for clause in (clause for clause, content in clauses.items() if content):
             raise self.context.unsupported(query, f"{clause} in a recursive query")
         reference = f'recursive reference to query "{name}" must not appear'
-        if name in _free_names(query.left):
+        if name in free_names(query.left):
             raise invalid(query.left, f"{reference} within its non-recursive term")
-        if query.with_ is not None or (isinstance(query.right, syntax.Select) and query.right.group):
-            needs_level_2("WITH or GROUP BY in a recursive query")
-        if query.with_ is not None and name in _free_names(query.with_):
+        if query.with_ is not None and name in free_names(query.with_):
             raise invalid(query.with_, f"{reference} within a subquery")
-        if list(_free_names(query.right)).count(name) > 1:
+        if list(free_names(query.right)).count(name) > 1:
             raise invalid(query.right, f"{reference} more than once")
         if isinstance(query.right, syntax.Select) and _has_aggregates(query.right):
             raise invalid(query.right, "aggregate functions are not allowed in a recursive query's recursive term")
@@ -221,7 +220,7 @@ def _scanned(plan: Plan) -> set[int]:
     return {item.cte for item in walk(plan) if isinstance(item, CteScan)}
 
 
-def _free_names(root: syntax.Node) -> Iterator[str]:
+def free_names(root: syntax.Node) -> Iterator[str]:
     """The unqualified table names that a tree reads and that none of its WITH clauses defines, once for each use."""
     todo: list[tuple[syntax.Node, frozenset[str]]] = [(root, frozenset())]
     while todo:

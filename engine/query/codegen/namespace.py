@@ -18,6 +18,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.generated_code import define
 from exdbsql.engine.query.runtime import ALL_NAMES
+from exdbsql.schema.base.overrides import with_overrides
 from exdbsql.schema.base.recursion import too_complex
 
 _ALLOCATED: Final = re.compile(r"\b(_\d+)\b")
@@ -85,7 +86,7 @@ class Namespace:
     def function(self, name: str, lines: Sequence[str], **fixed: Any) -> Callable[..., Any]:
         """Compile `lines`, which define the function `name`; `fixed` are further globals."""
         try:
-            return define(name, lines, {**ALL_NAMES, **fixed, **self._globals})
+            return define(name, lines, with_overrides({**ALL_NAMES, **fixed, **self._globals}))
         except (MemoryError, SyntaxError) as error:
             if isinstance(error, SyntaxError) and "too many" not in str(error):
                 raise

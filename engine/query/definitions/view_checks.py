@@ -1,7 +1,7 @@
 """Checks that views still bind after CREATE VIEW or a change to the objects that they use."""
 
 from exdbsql.engine.query.binder.definitions import check_view
-from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table

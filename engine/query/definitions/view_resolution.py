@@ -14,8 +14,8 @@ from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import NameLog, Referent
 from exdbsql.engine.query.semantics.scope import Source
-from exdbsql.schema.base.coercion_rules import bind_stored
 from exdbsql.schema.base.identifiers import combined_name, quote_name, quote_names
+from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.changes.view_dependencies import RelationChange

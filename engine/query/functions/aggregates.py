@@ -12,7 +12,6 @@ from typing import Any, Final
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library import number_values as numbers
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -92,7 +91,6 @@ def find_aggregate(name: str, argument: SqlType | None) -> AggregateFunction | N
     if name in ("bool_and", "bool_or"):
         return AggregateFunction(BOOLEAN, f"{name}({{0}})") if argument == BOOLEAN else None
     if name == "string_agg" and argument == BYTEA:
-        needs_level_2("string_agg of bytea")
         return AggregateFunction(BYTEA, "string_agg({0})")
     if name == "string_agg":
         return AggregateFunction(TEXT, "string_agg({0})") if argument.is_text else None

@@ -202,7 +202,6 @@ def _functions() -> list[Function]:
             BIGINT,
             "size_bytes({0})",
             names=(("size_bytes", _size_in_bytes),),
-            is_level_2=True,
         ),
         _set_function("pg_options_to_table", (array_of(TEXT),), _options, option_name=TEXT, option_value=TEXT),
         _set_function("_pg_expandarray", (array_of(BIGINT),), _numbered, _pg_expandarray=NUMBERED_ELEMENT),
@@ -210,7 +209,6 @@ def _functions() -> list[Function]:
             _set_function(
                 "pg_available_extensions", (), EXTENSIONS.copy, name=NAME, default_version=TEXT, comment=TEXT
             ),
-            is_level_2=True,
         ),
         _set_function("pg_get_keywords", (), _keywords, word=TEXT, catcode=CHAR),
         _function(

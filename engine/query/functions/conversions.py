@@ -14,7 +14,7 @@ from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.library.array_values import map_array
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BPCHAR,
@@ -76,6 +76,7 @@ def _common_record(left: SqlType, right: SqlType) -> SqlType:
     return left if first == second and (left.attributes is None) == (right.attributes is None) else RECORD
 
 
+@overridable
 def comparison_types(left: SqlType, right: SqlType) -> tuple[SqlType, SqlType]:
     """The types as which two operands are compared, in every form of comparison; TypeError if they cannot be.
 
@@ -86,13 +87,11 @@ def comparison_types(left: SqlType, right: SqlType) -> tuple[SqlType, SqlType]:
     if left.is_numeric and right.is_numeric:
         if left.is_float == right.is_float:
             return left, right
-        if uses_old_rules() and NUMERIC not in (left, right):
-            return left, right
         rounded = (BIGINT.name, NUMERIC.name)
         return DOUBLE if left.name in rounded else left, DOUBLE if right.name in rounded else right
     if left.is_text and right.is_text:
         names = (left.name, right.name)
-        ignores_spaces = BPCHAR.name in names and (TEXT.name not in names or uses_old_rules())
+        ignores_spaces = BPCHAR.name in names and TEXT.name not in names
         return (BPCHAR, BPCHAR) if ignores_spaces else (TEXT, TEXT)
     target = common_type((left, right))
     assert target is not None

@@ -16,14 +16,6 @@ _RELATION: Final = ((TEXT,), (OID,))
 _PRIVILEGE: Final[Overloads] = tuple(product((TEXT, OID), (TEXT, OID), (TEXT,)))
 """The role, the object and the privileges. The role may be omitted."""
 IDENTIFIER_TYPES: Final = ("regclass", "regtype", "regnamespace", "regrole", "regproc", "regprocedure")
-LEVEL_2: Final[dict[str, tuple[Overloads, SqlType]]] = {
-    "pg_indexes_size": (_RELATION, BIGINT),
-    "pg_index_column_has_property": (tuple((*index, INTEGER, TEXT) for index in _RELATION), BOOLEAN),
-    "pg_index_has_property": (tuple((*index, TEXT) for index in _RELATION), BOOLEAN),
-    "pg_indexam_has_property": (((OID, TEXT),), BOOLEAN),
-    "oidvectortypes": (((array_of(OID),),), TEXT),
-}
-"""The functions that a stored definition may use only from feature level 2."""
 SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "format_type": (((OID, INTEGER),), TEXT),
     "pg_get_expr": (((TEXT, OID), (TEXT, OID, BOOLEAN)), TEXT),
@@ -45,7 +37,11 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "pg_has_role": (_PRIVILEGE, BOOLEAN),
     "has_any_column_privilege": (_PRIVILEGE, BOOLEAN),
     "has_column_privilege": (tuple((*a[:2], column, TEXT) for a in _PRIVILEGE for column in (TEXT, INTEGER)), BOOLEAN),
-    **LEVEL_2,
+    "pg_indexes_size": (_RELATION, BIGINT),
+    "pg_index_column_has_property": (tuple((*index, INTEGER, TEXT) for index in _RELATION), BOOLEAN),
+    "pg_index_has_property": (tuple((*index, TEXT) for index in _RELATION), BOOLEAN),
+    "pg_indexam_has_property": (((OID, TEXT),), BOOLEAN),
+    "oidvectortypes": (((array_of(OID),),), TEXT),
 }
 
 

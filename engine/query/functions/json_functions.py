@@ -53,9 +53,9 @@ _operator("-", (JSONB, _TEXTS), JSONB, c.jsonb_delete_keys)
 _add("to_json", (Poly.ANY,), JSON, j.json_text)
 _add("to_jsonb", (Poly.ANY,), JSONB, j.to_jsonb)
 _add("array_to_json", (Poly.ARRAY,), JSON, j.json_text)
-_add("array_to_json", (Poly.ARRAY, BOOLEAN), JSON, j.json_lines, is_level_2=True)
+_add("array_to_json", (Poly.ARRAY, BOOLEAN), JSON, j.json_lines)
 _add("row_to_json", (RECORD,), JSON, j.json_text)
-_add("row_to_json", (RECORD, BOOLEAN), JSON, j.json_lines, is_level_2=True)
+_add("row_to_json", (RECORD, BOOLEAN), JSON, j.json_lines)
 _add("json_build_object", (Poly.ANY,), JSON, j.json_build_object, variadic=True, strict=False)
 _add("jsonb_build_object", (Poly.ANY,), JSONB, j.jsonb_build_object, variadic=True, strict=False)
 _add("json_build_array", (Poly.ANY,), JSON, j.json_build_array, variadic=True, strict=False)
@@ -109,7 +109,6 @@ _IN_SESSION_ZONE: Final = [
         one,
         name=f"{one.name}_tz",
         template=f"{one.template.removesuffix(')')}, uses_zone=True)",
-        is_level_2=True,
     )
     for one in FUNCTIONS
     if one.name.startswith("jsonb_path_")
@@ -132,9 +131,7 @@ _OPERATOR_NAMES: Final = {
 for _one in OPERATORS:
     _member = ("object_field" if _one.args[1] == TEXT else "array_element") + "_text" * (_one.name == "->>")
     if _suffix := _member if _one.name in ("->", "->>") else _OPERATOR_NAMES.get(_one.name):
-        FUNCTIONS.append(
-            replace(_one, name=f"{'json' if _one.args[0] == JSON else 'jsonb'}_{_suffix}", is_level_2=True)
-        )
+        FUNCTIONS.append(replace(_one, name=f"{'json' if _one.args[0] == JSON else 'jsonb'}_{_suffix}"))
 
 for _prefix, _t in (("json", JSON), ("jsonb", JSONB)):
     for _name, _columns in (

@@ -12,7 +12,6 @@ from exdbsql.engine.query.ir.expressions import Call, Const
 from exdbsql.engine.query.library.date_templates import template_pieces
 from exdbsql.engine.query.library.datetime_reading import MissingYear
 from exdbsql.engine.query.runtime.datetimes import unit_name
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.types.sql_types import DATE, TEXT, TIME, TIMESTAMP, TIMESTAMPTZ
 
 CONSUMERS: Final = frozenset({"cast", "to_char", "extract", "date_part"})
@@ -47,7 +46,7 @@ def tolerating_missing_year(call: Call) -> Call:
         name="without_year",
         template=f"without_year({consumer}, {source.name}, {test.__name__[1:]}, {{0}}, {{1}}, {{2}})",
         args=(*source.args, operand),
-        names=(*names, *source.names, ("without_year", _without_year), (test.__name__[1:], test)),
+        names=(*names, *source.names, ("without_year", without_year), (test.__name__[1:], test)),
     )
 
 
@@ -59,7 +58,7 @@ def _template_shows_year(template: str) -> bool:
     return any(kind == "field" and text.upper() in _YEAR_FIELDS for kind, text, _, _ in template_pieces(template))
 
 
-def _without_year(
+def without_year(
     consume: Callable[[Any, str], Any],
     read: Callable[..., Any],
     shows_year: Callable[[str], bool],
@@ -72,6 +71,5 @@ def _without_year(
     except MissingYear:
         if shows_year(operand):
             raise
-        needs_level_2("a date without a year")
         moment = read(text, template, _YEAR_LIKE_1_BC)
     return consume(moment, operand)

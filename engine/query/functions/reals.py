@@ -11,7 +11,7 @@ from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import map_array
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.types.sql_types import REAL, RECORD, SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.float_digits import real_digits
@@ -38,9 +38,10 @@ def holds_reals(t: SqlType | None) -> bool:
     return t is not None and any(scalar in (REAL, RECORD) for scalar in t.scalar_types)
 
 
+@overridable
 def for_output(expr: Expr) -> Expr:
     """`expr` as the argument of a function that prints values of any type."""
-    if not holds_reals(expr.type) or uses_old_rules():
+    if not holds_reals(expr.type):
         return expr
     names = (("shortest_real", shortest_real),)
     return Call(expr.type, expr.nullable, "cast", "shortest_real({0})", (expr,), names=names)

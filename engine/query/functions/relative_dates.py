@@ -8,7 +8,7 @@ import re
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
-from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.types.sql_types import DATE, TEXT, TIME, TIMESTAMP, TIMESTAMPTZ, SqlType
 
 _DAYS_AHEAD: Final = {"today": 0, "tomorrow": 1, "yesterday": -1}
@@ -25,9 +25,10 @@ def is_relative_constant(expr: Expr) -> bool:
     return isinstance(expr, Const) and isinstance(expr.value, str) and is_relative(expr.value) is not None
 
 
+@overridable
 def relative_date(expr: Expr, target: SqlType) -> Expr | None:
     """The value of `expr` as a `target`, if it is one of these constants; else None."""
-    if not isinstance(expr, Const) or not isinstance(expr.value, str) or uses_old_rules():
+    if not isinstance(expr, Const) or not isinstance(expr.value, str):
         return None
     found, target = is_relative(expr.value), target.unconstrained
     if found is None or not (target in (DATE, TIMESTAMP, TIMESTAMPTZ) or (target == TIME and not found["day"])):
@@ -38,7 +39,6 @@ def relative_date(expr: Expr, target: SqlType) -> Expr | None:
     )
     if not (found["before"] or found["after"]):
         return Call(target, False, word, f"as_target({value})", (clock,), names=(("as_target", target.coerce),))
-    needs_level_2("a relative date with a time of day")
     time_of_day = Const(TEXT, False, f" {found['before'] or ''}{found['after'] or ''}")
     names = (("as_target", target.parse),)
     return Call(

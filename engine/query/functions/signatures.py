@@ -13,7 +13,7 @@ from enum import Enum
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.types.sql_types import DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
 
 
@@ -47,7 +47,6 @@ class Function:
         names: objects that the template refers to, beside those of the runtime.
         types_too: the template takes the arguments' types: ``{types}``.
         rows: a set-returning function: names and kinds of its columns; `result` is that of its only column, if there is one.
-        is_level_2: feature level 1 lacks the overload, so a definition that uses it needs level 2.
     """
 
     name: str
@@ -62,7 +61,6 @@ class Function:
     names: tuple[tuple[str, Any], ...] = ()
     types_too: bool = False
     rows: tuple[tuple[str, Kind], ...] | None = None
-    is_level_2: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,16 +83,14 @@ def resolve(candidates: Sequence[Function], types: Sequence[SqlType | None]) -> 
             tied, best_score = [*tied, found] if score == best_score else [found], score
     if not tied:
         return None
-    best = tied[0] if len(tied) == 1 else _preferred(tied)
-    if best.function.is_level_2:
-        needs_level_2(f"the function {best.function.name}()")
-    return best
+    return tied[0] if len(tied) == 1 else preferred_overload(tied)
 
 
-def _preferred(tied: list[Resolved]) -> Resolved:
+@overridable
+def preferred_overload(tied: list[Resolved]) -> Resolved:
     """The first overload, or its timestamptz variant if an argument can only be one of the timestamp types."""
     for i, first in enumerate(tied[0].args):
-        if first == TIMESTAMP and {one.args[i] for one in tied} == {TIMESTAMP, TIMESTAMPTZ} and follows_level_2():
+        if first == TIMESTAMP and {one.args[i] for one in tied} == {TIMESTAMP, TIMESTAMPTZ}:
             return next(one for one in tied if one.args[i] == TIMESTAMPTZ)
     return tied[0]
 

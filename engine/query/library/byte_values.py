@@ -12,7 +12,6 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.text import concatenated, trimmed
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.size_limits import check_size
 from exdbsql.schema.errors import DataError
 
@@ -29,7 +28,7 @@ def encode(data: bytes, form: str) -> str:
         case "base64":
             check_size(4 * len(data) // 3)
             whole = base64.b64encode(data).decode()
-            ends_line = len(data) % 57 == 0 and follows_level_2()  # each full line ends in a line break
+            ends_line = len(data) % 57 == 0  # each full line ends in a line break
             return "\n".join(whole[i : i + 76] for i in range(0, len(whole) + ends_line, 76))
         case "escape":
             return "".join("\\\\" if b == 92 else f"\\{b:03o}" if b == 0 or b > 127 else chr(b) for b in data)
@@ -77,7 +76,7 @@ def convert_from(data: bytes, name: str) -> str:
     """``convert_from(bytes, encoding)``."""
     try:
         text = data.decode(_codec(name))
-        if follows_level_2() and b"\0" in text.encode():  # encoding also finds lone surrogates
+        if b"\0" in text.encode():  # encoding also finds lone surrogates
             raise UnicodeError
     except (LookupError, UnicodeError):
         raise DataError(f'invalid byte sequence for encoding "{name}"', sqlstate="22021") from None
@@ -91,8 +90,6 @@ def convert(data: bytes, source: str, target: str) -> bytes:
 
 def _codec(name: str) -> str:
     """Python's name for an encoding."""
-    if not follows_level_2():
-        return name
     plain = re.sub("[^a-z0-9]", "", name.lower())
     try:
         return codecs.lookup(

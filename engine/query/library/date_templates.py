@@ -7,8 +7,7 @@ import re
 from functools import lru_cache
 from typing import Final, TypeAlias
 
-from exdbsql.engine.query.library import old_templates
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.overrides import overridable
 
 Piece: TypeAlias = tuple[str, str, bool, str]
 """The kind (``field`` or ``text``), the text, whether the field has no padding, and its ordinal suffix."""
@@ -36,9 +35,10 @@ _PIECE: Final = re.compile(
 )
 
 
+@overridable
 def template_pieces(template: str) -> tuple[Piece, ...]:
     """The fields and the literal text of a template."""
-    return _pieces(template) if follows_level_2() else old_templates.template_pieces(template)
+    return _pieces(template)
 
 
 @lru_cache(maxsize=256)

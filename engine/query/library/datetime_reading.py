@@ -7,7 +7,6 @@ from typing import Final
 
 from exdbsql.engine.query.library.date_templates import ROMAN_MONTHS, template_pieces
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.conversion import shortened
@@ -237,7 +236,6 @@ class _Reader:
         self.at = found.end()
 
     def _year_with_comma(self) -> None:
-        needs_level_2("reading the field Y,YYY")
         found = _YEAR_WITH_COMMA.match(self.text, self.at)
         if found is None:
             raise self._bad_value("Y,YYY")

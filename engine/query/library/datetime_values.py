@@ -9,7 +9,6 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.datetimes import date_trunc, unit_name
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values import date_style
@@ -138,12 +137,12 @@ def _time_of_day(hour: int, minute: int, second: float) -> datetime.timedelta:
         elapsed = datetime.timedelta(hours=hour, minutes=minute, seconds=whole, microseconds=fraction)
         if hour < 24 and whole < 60 and 0 <= fraction < 1_000_000:
             return elapsed
-        if 0 <= second <= 60 and elapsed <= datetime.timedelta(days=1) and follows_level_2():
+        if 0 <= second <= 60 and elapsed <= datetime.timedelta(days=1):
             return elapsed
     raise DataError(f"time field value out of range: {hour}:{minute:02}:{second}", sqlstate=_OVERFLOW)
 
 
-def _shifted(moment: datetime.datetime, microseconds: int) -> datetime.datetime:
+def shifted(moment: datetime.datetime, microseconds: int) -> datetime.datetime:
     return arithmetic.add_interval(moment, Interval(microseconds=microseconds))
 
 
@@ -190,7 +189,7 @@ def date_bin(stride: Interval, value: datetime.datetime, origin: datetime.dateti
     if size <= 0:
         raise DataError("stride must be greater than zero", sqlstate=_OVERFLOW)
     distance = (value - origin) // datetime.timedelta(microseconds=1)
-    return _shifted(origin, distance // size * size)
+    return shifted(origin, distance // size * size)
 
 
 def at_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
@@ -217,13 +216,13 @@ def trunc_in_zone(unit: str, value: datetime.datetime, zone: str) -> datetime.da
 def at_offset(offset: Interval, value: datetime.datetime) -> datetime.datetime:
     """``AT TIME ZONE interval``, east positive."""
     east = offset.microseconds
-    if not isinstance(value, Infinite) and follows_level_2():
+    if not isinstance(value, Infinite):
         if offset.months or offset.days:
             raise DataError(f'interval time zone "{offset}" must not include months or days', sqlstate=_INVALID)
         east = _truncated(east, 1_000_000)[0] * 1_000_000
     if value.tzinfo is None:
-        return _shifted(value, -east).replace(tzinfo=UTC)
-    return _shifted(value, east).replace(tzinfo=None)
+        return shifted(value, -east).replace(tzinfo=UTC)
+    return shifted(value, east).replace(tzinfo=None)
 
 
 def date_plus_time(day: datetime.date, clock: datetime.time) -> datetime.datetime:

@@ -8,14 +8,12 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.date_templates import ROMAN_MONTHS, template_pieces
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS
 from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.session_zone import in_session_zone, offset_text
 
-_LEVEL_1_INTERVAL_FIELDS: Final = ("HH24", "HH12", "HH", "MI", "SS", "SSSS", "MS", "US", "YYYY", "MM", "DD", "DDD")
 _CALENDAR_FIELDS: Final = frozenset(
     {"MONTH", "MON", "DAY", "DY", "D", "ID", "AD", "BC", "A.D.", "B.C.", "TZ", "TZH", "TZM", "OF"}
 )
@@ -23,7 +21,7 @@ _CALENDAR_FIELDS: Final = frozenset(
 
 def moment_to_char(value: Any, template: str) -> str | None:
     """``to_char(timestamp, template)``."""
-    if isinstance(value, Infinite) or (not template and follows_level_2()):
+    if isinstance(value, Infinite) or not template:
         return None
     moment = in_session_zone(value) if isinstance(value, datetime.datetime) else midnight(value)
     out = []
@@ -31,19 +29,19 @@ def moment_to_char(value: Any, template: str) -> str | None:
         if kind == "text":
             out.append(text)
         elif text != "FX":
-            shown = _date_field(text, moment, fill)
-            has_suffix = suffix and (shown[:1].isdigit() or not follows_level_2())
-            out.append(shown + _ordinal(shown, suffix) if has_suffix else shown)
+            shown = date_field(text, moment, fill)
+            has_suffix = suffix and shown[:1].isdigit()
+            out.append(shown + ordinal(shown, suffix) if has_suffix else shown)
     return "".join(out)
 
 
-def _ordinal(shown: str, suffix: str) -> str:
+def ordinal(shown: str, suffix: str) -> str:
     number = int(re.sub(r"\D", "", shown) or 0)
     ending = "th" if 10 < number % 100 < 20 else {1: "st", 2: "nd", 3: "rd"}.get(number % 10, "th")
     return ending.upper() if suffix == "TH" else ending
 
 
-def _date_field(field: str, m: datetime.datetime, fill: bool) -> str:
+def date_field(field: str, m: datetime.datetime, fill: bool) -> str:
     numbers: dict[str, tuple[int, int]] = {
         "HH24": (m.hour, 2),
         "HH12": ((m.hour - 1) % 12 + 1, 2),
@@ -104,7 +102,7 @@ def _word_field(field: str, m: datetime.datetime, fill: bool) -> str:
     if field == "Y,YYY":
         return f"{m.year // 1000},{m.year % 1000:03}"
     name, offset = m.tzname() or "", offset_text(m.utcoffset(), with_minutes=True)[:6]
-    if fill and field == "OF" and follows_level_2():
+    if fill and field == "OF":
         offset = offset[0] + offset[1:].removeprefix("0")
     zone = {"TZ": name, "tz": name.lower(), "OF": offset.removesuffix(":00"), "TZH": offset[:3], "TZM": offset[4:]}
     return zone[field]
@@ -116,33 +114,31 @@ def _cased(name: str, field: str) -> str:
 
 def interval_to_char(value: Interval, template: str) -> str | None:
     """``to_char(interval, template)``."""
-    if not template and follows_level_2():
+    if not template:
         return None
-    numbers = _interval_numbers(value)
+    numbers = interval_numbers(value)
     out = []
     for kind, text, fill, suffix in template_pieces(template):
         if kind == "text":
             out.append(text)
             continue
-        if text not in _LEVEL_1_INTERVAL_FIELDS:
-            needs_level_2(f"the field {text} in a template for an interval")
         if text in numbers:
             number, width = numbers[text]
             shown = str(number).zfill(0 if fill else width)
-            out.append(shown + _ordinal(shown, suffix) if suffix and follows_level_2() else shown)
+            out.append(shown + ordinal(shown, suffix) if suffix else shown)
         else:
             out.append(_interval_word(text, value, fill))
     return "".join(out)
 
 
-def _interval_numbers(value: Interval) -> dict[str, tuple[int, int]]:
+def interval_numbers(value: Interval) -> dict[str, tuple[int, int]]:
     """The number and the width of each numeric field. The width of most fields leaves room for a minus sign."""
     sign = -1 if value.microseconds < 0 else 1
     seconds, microsecond = divmod(abs(value.microseconds), 1_000_000)
     month_sign = -1 if value.months < 0 else 1
     years, months = divmod(abs(value.months), 12)
-    hour = sign * (seconds // 3600 % 12) or (12 if follows_level_2() else sign * 12)
-    days = value.months * 30 + value.days if follows_level_2() else value.days
+    hour = sign * (seconds // 3600 % 12) or 12
+    days = value.months * 30 + value.days
     signed = {
         "HH24": (sign * (seconds // 3600), 2),
         "MI": (sign * (seconds // 60 % 60), 2),
@@ -152,13 +148,12 @@ def _interval_numbers(value: Interval) -> dict[str, tuple[int, int]]:
         **{"Y" * digits: (month_sign * (years % 10**digits), digits) for digits in (1, 2, 3)},
         **dict.fromkeys(("HH12", "HH"), (hour, 2 + (sign < 0 < hour and seconds >= 3600))),
     }
-    fraction_sign = sign < 0 and microsecond > 0 and not follows_level_2()
     return {
         **{field: (number, width + (number < 0)) for field, (number, width) in signed.items()},
         **{f"FF{digits}": (sign * (microsecond // 10 ** (6 - digits)), digits) for digits in range(1, 7)},
         **dict.fromkeys(("SSSS", "SSSSS"), (sign * seconds, 0)),
-        "MS": (sign * (microsecond // 1000), 3 + (fraction_sign and microsecond >= 1000)),
-        "US": (sign * microsecond, 6 + fraction_sign),
+        "MS": (sign * (microsecond // 1000), 3),
+        "US": (sign * microsecond, 6),
         "DD": (value.days, 2),
         "DDD": (days, 3),
         "W": (int((value.days - 1) / 7) + 1, 1),

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
 
@@ -18,19 +18,20 @@ def array_index(step: str) -> int | None:
     return index if found and -(2**31) <= (index := int(found[1] + found[2])) < 2**31 else None
 
 
+@overridable
 def index_to_read(step: str) -> int | None:
     """`array_index` for the functions that extract a value."""
-    if follows_level_2():
-        return array_index(step)
-    return int(step) if step.lstrip("+-").isdigit() and step.isascii() else None
+    return array_index(step)
 
 
+@overridable
 def steps(path: Sequence[str | None]) -> Iterable[str | None]:
     """The steps of a path to read, which may have any number of dimensions."""
-    return path.flat() if isinstance(path, Array) and follows_level_2() else path
+    return path.flat() if isinstance(path, Array) else path
 
 
+@overridable
 def require_one_dimension(path: Sequence[str | None]) -> None:
     """Raise 2202E for a multidimensional array."""
-    if path and isinstance(path[0], Array) and follows_level_2():
+    if path and isinstance(path[0], Array):
         raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)

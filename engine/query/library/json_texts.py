@@ -9,11 +9,9 @@ from typing import Any, Final
 from exdbsql.engine.query.library.json_paths import index_to_read, steps
 from exdbsql.engine.query.library.json_values import RawJson, quoted
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.values import jsonb as documents
 from exdbsql.schema.values.json_text import check_syntax, check_text, write
-from exdbsql.schema.values.jsonb import Jsonb
 
 _DECODER: Final = json.JSONDecoder(parse_float=str, parse_int=str)
 _BLANKS: Final = " \t\n\r"
@@ -23,8 +21,6 @@ _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 def json_typeof(text: str) -> str:
     """``json_typeof``."""
-    if not follows_level_2():
-        return documents.kind(Jsonb.parse(text))
     return _KINDS.get(text.lstrip(_BLANKS)[0], "number")
 
 
@@ -61,7 +57,13 @@ def _skip(text: str, at: int) -> int:
 
 def _as_text(string: str) -> str:
     """A decoded JSON string. json keeps escapes of U+0000 and of lone surrogates, which text cannot hold."""
-    return string if string.isprintable() or not follows_level_2() else check_text(string)
+    return string if string.isprintable() else checked_string(string)
+
+
+@overridable
+def checked_string(string: str) -> str:
+    """`string`, if it is valid as text."""
+    return check_text(string)
 
 
 def raw_members(text: str) -> Iterator[tuple[str, str]]:
@@ -122,7 +124,7 @@ def json_path(text: str, path: Sequence[str | None]) -> str | None:
         if found is None:
             return None
         text = found
-    return text.strip(_BLANKS) if follows_level_2() else text
+    return text.strip(_BLANKS)
 
 
 def json_path_text(text: str, path: Sequence[str | None]) -> str | None:
@@ -173,16 +175,15 @@ def json_object_keys(text: str) -> list[tuple[str]]:
 
 def json_strip_nulls(text: str) -> str:
     """``json_strip_nulls``."""
-    members = tuple if follows_level_2() else lambda pairs: tuple(dict(pairs).items())
-    return _compact(json.loads(text, parse_float=RawJson, parse_int=RawJson, object_pairs_hook=members))
+    return compact(json.loads(text, parse_float=RawJson, parse_int=RawJson, object_pairs_hook=tuple))
 
 
-def _compact(node: Any) -> str:
+def compact(node: Any) -> str:
     """A node as text without blanks and null members. An object is a tuple of members, and a number is its text."""
     if isinstance(node, RawJson):
         return str(node)
     if isinstance(node, tuple):
-        return "{" + ",".join(f"{_compact(key)}:{_compact(value)}" for key, value in node if value is not None) + "}"
+        return "{" + ",".join(f"{compact(key)}:{compact(value)}" for key, value in node if value is not None) + "}"
     if isinstance(node, str):
         return quoted(_as_text(node))
-    return "[" + ",".join(map(_compact, node)) + "]" if isinstance(node, list) else write(node)
+    return "[" + ",".join(map(compact, node)) + "]" if isinstance(node, list) else write(node)

@@ -9,7 +9,7 @@ from math import isfinite
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.datetime_types import format_time
@@ -87,6 +87,12 @@ def to_jsonb(value: Any) -> Jsonb:
     return value if isinstance(value, Jsonb) else checked_document(node_of(value))
 
 
+@overridable
+def float_as_json(value: float) -> str:
+    """The JSON text of a finite float."""
+    return format_double(value)
+
+
 def json_text(value: Any) -> str:
     """A value as text of type json, as PostgreSQL spaces it."""
     if isinstance(value, RawJson):
@@ -97,8 +103,8 @@ def json_text(value: Any) -> str:
         return "[" + checked_join(",", map(json_text, value)) + "]"
     if isinstance(value, Record):
         return "{" + checked_join(",", (f"{quoted(name)}:{json_text(v)}" for name, v in _fields(value))) + "}"
-    if isinstance(value, float) and isfinite(value) and follows_level_2():
-        return format_double(value)
+    if isinstance(value, float) and isfinite(value):
+        return float_as_json(value)
     return write(node_of(value))
 
 
@@ -154,9 +160,10 @@ def jsonb_build_object(*values: Any) -> Jsonb:
     return checked_document(ordered((k, node_of(v)) for k, v in _members(values)))
 
 
+@overridable
 def json_object_of(*arrays: Array) -> list[tuple[str, Any]]:
     """The members of ``json_object(text[])`` and ``json_object(keys, values)``."""
-    if max(len(array.dimensions) for array in arrays) > 3 - len(arrays) and follows_level_2():
+    if max(len(array.dimensions) for array in arrays) > 3 - len(arrays):
         raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
     if len(arrays) == 2:
         if len(arrays[0]) != len(arrays[1]):

@@ -11,7 +11,7 @@ from typing import Any, Final
 from exdbsql.engine.query.library.json_paths import require_one_dimension
 from exdbsql.engine.query.library.json_values import quoted
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.value_size import checked_document
@@ -60,7 +60,7 @@ def jsonb_delete_path(document: Jsonb, path: Sequence[str | None]) -> Jsonb:
     """``document #- path``."""
     if not isinstance(document.root, (dict, list)):
         raise DataError("cannot delete path in scalar", sqlstate=_INVALID)
-    if _has_no_effect(document, path, adds=False):
+    if has_no_effect(document, path, adds=False):
         return document
     return Jsonb.of_root(_changed(document.root, _path(path), 0, _Deletion()))
 
@@ -69,7 +69,7 @@ def jsonb_set(document: Jsonb, path: Sequence[str | None], value: Jsonb, create:
     """``jsonb_set(document, path, value, create_if_missing)``."""
     if not isinstance(document.root, (dict, list)):
         raise DataError("cannot set path in scalar", sqlstate=_INVALID)
-    if _has_no_effect(document, path, adds=create):
+    if has_no_effect(document, path, adds=create):
         return document
     checked_document(value.root, len(path))
     return Jsonb.of_root(_changed(document.root, _path(path), 0, _Setting(value.root, create)))
@@ -106,15 +106,16 @@ def jsonb_insert(document: Jsonb, path: Sequence[str | None], value: Jsonb, afte
     """``jsonb_insert(document, path, value, insert_after)``."""
     if not isinstance(document.root, (dict, list)):
         raise DataError("cannot set path in scalar", sqlstate=_INVALID)
-    if _has_no_effect(document, path, adds=True):
+    if has_no_effect(document, path, adds=True):
         return document
     checked_document(value.root, len(path))
     return Jsonb.of_root(_changed(document.root, _path(path), 0, _Insertion(value.root, after)))
 
 
-def _has_no_effect(document: Jsonb, path: Sequence[str | None], *, adds: bool) -> bool:
+@overridable
+def has_no_effect(document: Jsonb, path: Sequence[str | None], *, adds: bool) -> bool:
     require_one_dimension(path)
-    return not path or (not document.root and not adds and follows_level_2())
+    return not path or (not document.root and not adds)
 
 
 def _path(path: Sequence[str | None]) -> list[str]:

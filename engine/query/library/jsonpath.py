@@ -18,8 +18,8 @@ from exdbsql.engine.query.library import jsonpath_datetimes as moments
 from exdbsql.engine.query.library.jsonpath_syntax import Node, is_predicate, parse_path
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_divide, numeric_modulo
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.decimal_context import negated
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
 from exdbsql.schema.values.json_text import whole_number
 from exdbsql.schema.values.jsonb import Jsonb, kind
@@ -38,7 +38,7 @@ def _error(message: str, state: str) -> DataError:
     return DataError(message, sqlstate=state)
 
 
-class _Run:
+class PathRun:
     """One evaluation: the document, the variables and the mode.
 
     Attributes:
@@ -227,7 +227,7 @@ class _Run:
         """Whether an expression gives an item. Lax mode stops at the first, and a sign then skips non-numbers."""
         if self.strict:
             return bool(list(self.items(node, current)))
-        if node[0] == "sign" and follows_level_2():
+        if node[0] == "sign":
             return any(map(_is_number, self._unwrapped(node[2], current)))
         return any(True for _ in self.items(node, current))
 
@@ -278,8 +278,8 @@ class _Run:
         return True if found else None if unknown else False
 
 
-_EVALUATORS: Final[dict[str, Callable[[_Run, Node, Any], Iterator[Any]]]] = {
-    name: getattr(_Run, f"_{name}")
+_EVALUATORS: Final[dict[str, Callable[[PathRun, Node, Any], Iterator[Any]]]] = {
+    name: getattr(PathRun, f"_{name}")
     for name in (
         *("value", "variable", "root", "current", "last", "member", "members", "elements", "subscripts"),
         *("everything", "filter", "method", "sign", "arithmetic", "keyvalue", "datetime"),
@@ -395,20 +395,20 @@ def _is_of_the_document(error: Error) -> bool:
     return (error.sqlstate or "").startswith("22")
 
 
-def _start(document: Jsonb, path: str, variables: Jsonb | None, uses_zone: bool) -> tuple[_Run, Node]:
+@overridable
+def start_run(document: Jsonb, path: str, variables: Jsonb | None, uses_zone: bool) -> tuple[PathRun, Node]:
+    """Parse a path, and return its evaluation and its root."""
     parsed = parse_path(path)
-    if parsed.is_level_2:
-        needs_level_2("jsonpath with .datetime(), .keyvalue(), !exists or an escape that JSON lacks")
     given = {} if variables is None else variables.root
     if not isinstance(given, dict):
         raise _error('"vars" argument is not an object', "22023")
-    return _Run(document.root, given, parsed.strict, uses_zone), parsed.root
+    return PathRun(document.root, given, parsed.strict, uses_zone), parsed.root
 
 
 def _evaluated(document: Jsonb, path: str, variables: Jsonb | None, silent: bool, uses_zone: bool) -> list[Any]:
     """The items; those before an error that was suppressed."""
     found: list[Any] = []
-    run, node = _start(document, path, variables, uses_zone)
+    run, node = start_run(document, path, variables, uses_zone)
     try:
         found.extend(run.items(node, run.root))  # what came before an error stays
     except Error as error:
@@ -421,7 +421,7 @@ def jsonb_path_exists(
     document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False, *, uses_zone: bool = False
 ) -> bool | None:
     """``jsonb_path_exists``: whether the path gives an item."""
-    run, node = _start(document, path, variables, uses_zone)
+    run, node = start_run(document, path, variables, uses_zone)
     try:
         return run.has_item(node, run.root)
     except Error as error:

@@ -32,16 +32,15 @@ _TOKEN: Final = re.compile(
 _ESCAPE: Final = re.compile(r"\\(?:x(?P<byte>[0-9a-fA-F]{2})|u\{(?P<code>[0-9a-fA-F]{1,6})\}|(?P<other>.))", re.DOTALL)
 _COMPARISONS: Final = {"==": "==", "!=": "!=", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 _METHODS: Final = frozenset({"abs", "size", "type", "floor", "ceiling", "double"})
-_LEVEL_2_METHODS: Final = frozenset({"datetime", "keyvalue"})
+_METHODS_WITH_A_NODE: Final = frozenset({"datetime", "keyvalue"})
 _PREDICATES: Final = frozenset({"compare", "and", "or", "not", "unknown", "exists", "like_regex", "starts"})
 
 
 class Path(NamedTuple):
-    """A parsed path: whether it is strict, its expression, and whether it has syntax that feature level 1 lacks."""
+    """A parsed path: whether it is strict, and its expression."""
 
     strict: bool
     root: Node
-    is_level_2: bool
 
 
 @lru_cache(maxsize=512)
@@ -79,7 +78,6 @@ class _Parser:
             self.tokens.append((found.lastgroup, found.group(found.lastgroup)))
             at = found.end()
         self.filters = self.brackets = 0
-        self.is_level_2 = False
 
     def failure(self, near: str | None = None) -> DataError:
         where = near if near is not None else self.tokens[self.at][1] if self.at < len(self.tokens) else None
@@ -109,7 +107,7 @@ class _Parser:
         root = self.any_of()
         if self.at < len(self.tokens):
             raise self.failure()
-        return Path(strict, root, self.is_level_2)
+        return Path(strict, root)
 
     # predicates
 
@@ -133,7 +131,6 @@ class _Parser:
     def test(self) -> Node:
         if self.accept("!"):
             if self.peek() == "exists":
-                self.is_level_2 = True
                 return ("not", self.test())
             self.expect("(")
             inner = self.predicate_of(self.any_of())
@@ -241,7 +238,6 @@ class _Parser:
 
     def unquoted(self, text: str) -> str:
         standard = _ESCAPE.sub(_as_json_escape, text)
-        self.is_level_2 |= standard != text
         try:
             return str(json.loads(standard, strict=False))
         except ValueError:
@@ -260,12 +256,11 @@ class _Parser:
         if kind != "word":
             raise self.failure()
         self.at += 1
-        if self.peek() == "(" and text in _METHODS | _LEVEL_2_METHODS:
+        if self.peek() == "(" and text in _METHODS | _METHODS_WITH_A_NODE:
             self.expect("(")
             template = self.string() if text == "datetime" and self.kind() == "string" else None
             self.expect(")")
-            self.is_level_2 |= text in _LEVEL_2_METHODS
-            return (text, node, template) if text in _LEVEL_2_METHODS else ("method", node, text)
+            return (text, node, template) if text in _METHODS_WITH_A_NODE else ("method", node, text)
         return ("member", node, text)
 
     def everything(self, node: Node) -> Node:

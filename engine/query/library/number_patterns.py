@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_round, power
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import new_context
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.numbers import format_numeric
 
@@ -138,7 +138,7 @@ def _note_place(pattern: Pattern, word: str) -> None:
 
 def real_to_char(value: float, template: str) -> str:
     """``to_char(real, template)``."""
-    return number_to_char(value, template, _DIGITS_OF_A_REAL if follows_level_2() else _DIGITS_OF_A_DOUBLE)
+    return number_to_char(value, template, _DIGITS_OF_A_REAL)
 
 
 def number_to_char(value: Any, template: str, float_digits: int = _DIGITS_OF_A_DOUBLE) -> str:
@@ -151,7 +151,7 @@ def number_to_char(value: Any, template: str, float_digits: int = _DIGITS_OF_A_D
     before = pattern.before + pattern.shift
     after = pattern.after
     if isinstance(value, float):
-        digits, after = _float_digits(_shifted(value, pattern.shift), after, float_digits)
+        digits, after = significant_digits(_shifted(value, pattern.shift), after, float_digits)
     else:
         number = Decimal(value)
         if number.is_finite():
@@ -169,11 +169,12 @@ def _shifted(value: float, places: int) -> float:
     return value * power(10.0, float(places))
 
 
-def _float_digits(value: float, after: int, digits: int) -> tuple[str, int]:
+@overridable
+def significant_digits(value: float, after: int, digits: int) -> tuple[str, int]:
     """The text of a float with at most `digits` significant digits, and the number of its decimals."""
     if not math.isfinite(value):
         word = "NaN" if math.isnan(value) else "Infinity"
-        return "-" * (value < 0) + word, max(0, min(after, digits - len(word))) if follows_level_2() else after
+        return "-" * (value < 0) + word, max(0, min(after, digits - len(word)))
     after = max(0, min(after, digits - len(f"{abs(value):.0f}")))
     return f"{value:.{after}f}", after
 

@@ -6,12 +6,10 @@ Each digit place of the template consumes one character of the text, whether or 
 from decimal import Decimal
 from typing import Final
 
-from exdbsql.engine.query.library import old_templates
 from exdbsql.engine.query.library.number_patterns import Pattern, number_pattern
 from exdbsql.engine.query.library.numeric_functions import numeric_power
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.conversion import unreadable
 
@@ -22,8 +20,6 @@ _SIGNS_OF: Final = {"MI": frozenset("-"), "PL": frozenset("+"), "SG": _SIGNS}
 
 def to_number(text: str, template: str) -> Decimal | None:
     """``to_number``."""
-    if not follows_level_2():
-        return old_templates.to_number(text, template)
     if not template:
         return None
     pattern = number_pattern(template)

@@ -21,7 +21,6 @@ from exdbsql.engine.query.runtime.arithmetic import (
     special_quotient,
 )
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, ordered_float
@@ -134,15 +133,15 @@ def width_bucket(x: Any, low: Any, high: Any, count: int) -> int:
     """``width_bucket(x, low, high, count)``."""
     if count <= 0:
         raise DataError("count must be greater than zero", sqlstate="2201G")
-    if not (-math.inf < low < math.inf and -math.inf < high < math.inf and x <= math.inf) and follows_level_2():
+    if not (-math.inf < low < math.inf and -math.inf < high < math.inf and x <= math.inf):
         raise DataError("the bounds must be finite, and the operand cannot be NaN", sqlstate="2201G")
     if low == high:
         raise DataError("lower bound cannot equal upper bound", sqlstate="2201G")
-    bucket = _bucket(x, low, high, count)
-    return out_of_range("integer") if bucket > INT_LIMITS["integer"] and follows_level_2() else bucket
+    bucket = bucket_of(x, low, high, count)
+    return out_of_range("integer") if bucket > INT_LIMITS["integer"] else bucket
 
 
-def _bucket(x: Any, low: Any, high: Any, count: int) -> int:
+def bucket_of(x: Any, low: Any, high: Any, count: int) -> int:
     if low < high:
         if x < low:
             return 0

@@ -10,7 +10,6 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.arithmetic import MAX_SCALE, NUMERIC_CONTEXT, WIDE_CONTEXT, division_by_zero, scale_of
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.numbers import numeric_overflow
@@ -176,7 +175,7 @@ def _special_power(x: Decimal, y: Decimal) -> Decimal:
         if abs(x) == 1:
             return Decimal(1)
         return DECIMAL_INFINITY if (abs(x) > 1) == (y > 0) else Decimal(0)
-    if x < 0 and y != y.to_integral_value() and (y > 0 or follows_level_2()):
+    if x < 0 and y != y.to_integral_value():
         raise DataError("a negative number raised to a non-integer power yields a complex result", sqlstate="2201F")
     if y < 0:
         return Decimal(0)

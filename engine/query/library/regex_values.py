@@ -10,7 +10,6 @@ from typing import Final
 from exdbsql.engine.query.runtime.posix_syntax import with_options
 from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, compiled, regular_expression
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.size_limits import SMALL, check_size, checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
@@ -20,16 +19,15 @@ _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 def expression(pattern: str, flags: str) -> Expression:
     """A pattern with PostgreSQL's flags."""
-    return _expression(pattern, flags, follows_level_2())
-
-
-@lru_cache(maxsize=512)
-def _expression(pattern: str, flags: str, is_level_2: bool) -> Expression:
-    """`is_level_2` keeps the translations of the feature levels apart in the cache."""
-    options = with_options(re.DOTALL, flags.replace("g", ""), _INVALID)
+    options = _options(flags)
     if "q" in flags:
         return compiled(re.escape(pattern), options & ~re.VERBOSE)
     return regular_expression(pattern, options)
+
+
+@lru_cache(maxsize=64)
+def _options(flags: str) -> int:
+    return with_options(re.DOTALL, flags.replace("g", ""), _INVALID)
 
 
 _REPLACED: Final = re.compile(r"\\(\d|&|\\)")
@@ -55,7 +53,7 @@ def _expanded(replacement: str, found: Match) -> str:
 def _back(found: Match, name: str) -> str:
     if name == "\\":
         return name
-    if name == "0" and follows_level_2():  # it is no back reference
+    if name == "0":  # it is no back reference
         return "\\0"
     number = 0 if name == "&" else int(name)
     return (found.group(number) or "") if number <= (found.re.groups or 0) else ""
@@ -114,7 +112,7 @@ def regexp_count(text: str, pattern: str, start: int = 1, flags: str = "") -> in
 
 def _is_past_end(text: str, start: int) -> bool:
     """Whether nothing can match from `start`. `re` would move such a position to the end of the text."""
-    return start > len(text) + 1 and follows_level_2()
+    return start > len(text) + 1
 
 
 def regexp_like_flags(text: str, pattern: str, flags: str = "") -> bool:
@@ -143,11 +141,10 @@ def _nth_span(text: str, pattern: str, start: int, n: int, flags: str, group: in
     _require_at_least("start", start, 1)
     _require_at_least("n", n, 1)
     found = next(islice(expression(pattern, flags).matches(text, start - 1, n), n - 1, None), None)
-    if found is not None or follows_level_2():
-        _require_at_least("subexpr", group, 0)
+    _require_at_least("subexpr", group, 0)
     if found is None or _is_past_end(text, start):
         return None
-    if group == 1 and not found.re.groups and follows_level_2():
+    if group == 1 and not found.re.groups:
         return found.span()
     return None if group > found.re.groups or found.start(group) < 0 else found.span(group)
 
@@ -171,8 +168,6 @@ def regexp_replace_from(text: str, pattern: str, new: str, start: int, n: int = 
         return _expanded(new, found)
 
     matcher = expression(pattern, flags)
-    if not follows_level_2():  # level 1 lets ^ match at the start position
-        return text[: start - 1] + matcher.replaced(text[start - 1 :], replaced, limit=n or None)
     return text if _is_past_end(text, start) else matcher.replaced(text, replaced, start - 1, n or None)
 
 

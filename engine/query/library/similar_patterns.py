@@ -6,8 +6,7 @@ from typing import Final
 
 from exdbsql.engine.query.library.regex_values import substring_pattern
 from exdbsql.engine.query.runtime.regular_expressions import Expression, regular_expression
-from exdbsql.schema.base.coercion_rules import follows_level_2
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError
 
 _TRANSLATED: Final = {"%": ".*", "_": ".", "(": "(?:", **{sign: f"\\{sign}" for sign in "\\.^$"}}
 _BRACKET_START: Final = re.compile(r"\[\^?\]?")
@@ -15,12 +14,12 @@ _BRACKET_START: Final = re.compile(r"\[\^?\]?")
 
 def similar_to(text: str, pattern: str, escape: str = "\\") -> bool:
     """``text SIMILAR TO pattern ESCAPE escape``."""
-    return _matcher(pattern, escape, follows_level_2()).fullmatch(text) is not None
+    return _matcher(pattern, escape).fullmatch(text) is not None
 
 
 @lru_cache(maxsize=512)
-def _matcher(pattern: str, escape: str, is_current: bool) -> Expression:
-    return _joined(*_parts(pattern, escape)) if is_current else _joined(_level_1_source(pattern, escape))
+def _matcher(pattern: str, escape: str) -> Expression:
+    return _joined(*_parts(pattern, escape))
 
 
 def _joined(*parts: str) -> Expression:
@@ -32,7 +31,7 @@ def similar_substring(text: str, pattern: str, escape: str) -> str | None:
 
     The first part matches as little as possible, and the second as much as possible.
     """
-    if _matcher(pattern, escape, True).fullmatch(text) is None:
+    if _matcher(pattern, escape).fullmatch(text) is None:
         return None
     parts = _parts(pattern, escape)
     if len(parts) == 1:
@@ -50,15 +49,13 @@ def similar_substring(text: str, pattern: str, escape: str) -> str | None:
 
 def similar_to_escape(pattern: str, escape: str = "\\") -> str:
     """The regular expression for a SIMILAR TO pattern. PostgreSQL prints SIMILAR TO as a call of this function."""
-    if not follows_level_2():
-        return f"^{_level_1_source(pattern, escape)}$"
     openings = ("^(?:", "){1,1}?(", "){1,1}(?:")
     return "".join(map(str.__add__, openings, _parts(pattern, escape))) + ")$"
 
 
 def _parts(pattern: str, escape: str) -> list[str]:
     """The regular expressions for the parts that escaped double quotes separate."""
-    _require_escape(escape)
+    require_escape(escape)
     parts: list[list[str]] = [[]]
     at = depth = 0
     while at < len(pattern):
@@ -86,7 +83,7 @@ def _parts(pattern: str, escape: str) -> list[str]:
 
 def like_escape(pattern: str, escape: str) -> str:
     """The LIKE pattern with a backslash as its escape character. PostgreSQL prints ESCAPE as a call of this function."""
-    _require_escape(escape)
+    require_escape(escape)
     out, escaped = [], False
     for c in pattern:
         out.append(c if escaped else "\\" if c == escape else c * 2 if c == "\\" else c)
@@ -94,32 +91,6 @@ def like_escape(pattern: str, escape: str) -> str:
     return "".join(out)
 
 
-def _require_escape(escape: str) -> None:
+def require_escape(escape: str) -> None:
     if len(escape) > 1:
         raise DataError("invalid escape string", sqlstate="22019", hint="it must be empty or one character")
-
-
-def _level_1_source(pattern: str, escape: str) -> str:
-    """The translation of feature levels 0 and 1, in which the escape character makes any character literal."""
-    _require_escape(escape)
-    out, i, in_class = [], 0, False
-    while i < len(pattern):
-        c = pattern[i]
-        if escape and c == escape:
-            i += 1
-            if i == len(pattern):
-                raise DataError("SIMILAR TO pattern must not end with escape character", sqlstate="22025")
-            if pattern[i] == '"':
-                raise NotSupportedError("a part between escaped double quotes in SIMILAR TO is not supported")
-            out.append(re.escape(pattern[i]))
-        elif in_class:
-            in_class = c != "]"
-            out.append("\\\\" if c == "\\" else c)
-        elif c == "[":
-            in_class = True
-            out.append(c)
-        else:
-            out.append(".*" if c == "%" else "." if c == "_" else c if c in "()|*+?{}," else re.escape(c))
-        i += 1
-    source = "".join(out)
-    return f"(?:{source})"

@@ -9,8 +9,8 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
 from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import INTEGER
@@ -48,7 +48,7 @@ def format_text(template: str | None, *values: Any) -> str | None:
             return "%"
         if "*" in found.group():
             width_value = value_at(width_position)
-            size = 0 if width_value is None else _width(width_value)
+            size = 0 if width_value is None else format_width(width_value)
         else:
             size = _number(width) if width else 0
         if kind not in "sIL" or not kind:
@@ -69,8 +69,9 @@ def _number(digits: str) -> int:
     return int(digits)
 
 
-def _width(value: Any) -> int:
-    return int(value) if isinstance(value, int) or not follows_level_2() else INTEGER.parse(value_to_text(value))
+@overridable
+def format_width(value: Any) -> int:
+    return int(value) if isinstance(value, int) else INTEGER.parse(value_to_text(value))
 
 
 def _formatted(kind: str, value: Any) -> str:
@@ -101,7 +102,7 @@ def normalize(text: str, form: str = "NFC") -> str:
     if form.upper() not in ("NFC", "NFD", "NFKC", "NFKD"):
         raise DataError(f"invalid normalization form: {form}", sqlstate=_INVALID)
     convert = partial(unicodedata.normalize, form.upper())  # type: ignore[arg-type]  # one of the four
-    if len(text) > _MAX_COMBINING and not text.isascii() and not uses_old_rules():
+    if len(text) > _MAX_COMBINING and not text.isascii():
         _check_combining(text)
         check_size(sum(byte_length(convert(text[at : at + SMALL])) for at in range(0, len(text), SMALL)))
     return convert(text)
@@ -154,17 +155,17 @@ def unistr(text: str) -> str:
                 return "\\"
             raise DataError("invalid Unicode escape", sqlstate=sqlstate.SYNTAX_ERROR)
         code = int(digits, 16)
-        if code > sys.maxunicode or (code == 0 and follows_level_2()):
+        if code > sys.maxunicode or code == 0:
             raise DataError(f"invalid Unicode code point: {code:04X}", sqlstate=_INVALID)
         return chr(code)
 
-    units = _UNICODE_ESCAPE.sub(character, text)
+    units = UNICODE_ESCAPE.sub(character, text)
     try:
-        return units.encode("utf-16", "surrogatepass").decode("utf-16") if follows_level_2() else units
+        return units.encode("utf-16", "surrogatepass").decode("utf-16")
     except UnicodeDecodeError:
         raise DataError("invalid Unicode surrogate pair", sqlstate=sqlstate.SYNTAX_ERROR) from None
 
 
-_UNICODE_ESCAPE: Final = re.compile(
+UNICODE_ESCAPE: Final = re.compile(
     r"\\(?:([0-9a-fA-F]{4})|\+([0-9a-fA-F]{6})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|\\)|\\"
 )

@@ -13,7 +13,7 @@ from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.functions.relative_dates import is_relative
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NUMERIC, SqlType
@@ -109,9 +109,10 @@ def read_literal(text: str, start: int) -> Literal:
     return Literal(start, plain_numeric(text), NUMERIC)
 
 
+@overridable
 def plain_numeric(text: str) -> Decimal:
     """The numeric that a literal spells; 1e3 is 1000, with no digits after the point."""
-    value = Decimal(text) if uses_old_rules() else read_numeric(text)
+    value = read_numeric(text)
     exponent = value.as_tuple().exponent
     return Decimal(format(value, "f")) if isinstance(exponent, int) and 0 < exponent < 1000 else value
 

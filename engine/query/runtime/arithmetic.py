@@ -10,8 +10,8 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decim
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import EXACT, new_context
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.numbers import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT, without_exponent
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
@@ -67,7 +67,7 @@ def int_modulo(a: int, b: int) -> int:
 def float_divide(a: float, b: float) -> float:
     """Quotient of floats."""
     if b == 0:
-        if math.isnan(a) and follows_level_2():
+        if math.isnan(a):
             return NAN
         division_by_zero()
     return check_float(a / b, a, b)
@@ -75,7 +75,7 @@ def float_divide(a: float, b: float) -> float:
 
 def numeric(value: int | Decimal) -> Decimal:
     """`value` as Decimal."""
-    if type(value) is Decimal or (isinstance(value, Decimal) and follows_level_2()):  # NaN must keep its class
+    if isinstance(value, Decimal):  # NaN must keep its class
         return value
     return Decimal(value)
 
@@ -111,9 +111,10 @@ def numeric_divide(left: int | Decimal, right: int | Decimal) -> Decimal:
     return tenths.scaleb(-1, wide).to_integral_value(ROUND_HALF_UP, wide).scaleb(-scale, NUMERIC_CONTEXT)
 
 
+@overridable
 def special_quotient(a: Decimal, b: Decimal) -> Decimal:
     """The quotient of numerics of which at least one is NaN or infinite."""
-    return (special(a) / special(b) or Decimal(0)) if follows_level_2() else a / b
+    return special(a) / special(b) or Decimal(0)
 
 
 def numeric_modulo(left: int | Decimal, right: int | Decimal) -> Decimal:
@@ -183,7 +184,7 @@ def float_round(x: float) -> float:
 
 def _zero_of(x: float) -> float:
     """Zero with the sign of `x`."""
-    return -0.0 if math.copysign(1, x) < 0 and follows_level_2() else 0.0
+    return math.copysign(0.0, x)
 
 
 def float_to_int(x: float) -> int:
@@ -270,6 +271,7 @@ def numeric_square_root(x: Decimal) -> Decimal:
     return rounded_root(x, min(max(16 - ((weight + 1) * 4 // 2 - 1), scale_of(x), 0), MAX_SCALE))
 
 
+@overridable
 def rounded_root(x: Decimal, scale: int) -> Decimal:
     """The square root of a finite `x` that is not negative, rounded half up to `scale` decimals."""
     digits = max(x.adjusted() // 2 + 1, 0) + scale + 10  # not more: the root of 2000 digits takes a millisecond
@@ -277,7 +279,7 @@ def rounded_root(x: Decimal, scale: int) -> Decimal:
         unit, close = Decimal(1).scaleb(-scale), x.sqrt()
         root = close.quantize(unit, ROUND_HALF_UP)
         # `close` is rounded too, and may have reached the half from below.
-        if root - close == unit / 2 and WIDE_CONTEXT.multiply(close, close) > x and follows_level_2():
+        if root - close == unit / 2 and WIDE_CONTEXT.multiply(close, close) > x:
             return root - unit
         return root
 
@@ -286,7 +288,7 @@ def power(x: float, y: float) -> float:
     """x to the power of y."""
     if x == 0 and y < 0:
         raise DataError("zero raised to a negative power is undefined", sqlstate="2201F")
-    if x < 0 and not y.is_integer() and (math.isfinite(y) or not follows_level_2()):
+    if x < 0 and not y.is_integer() and math.isfinite(y):
         raise DataError("a negative number raised to a non-integer power yields a complex result", sqlstate="2201F")
     try:
         found = math.pow(x, y)

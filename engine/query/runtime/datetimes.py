@@ -6,7 +6,6 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import Any, Final
 
-from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values import date_style
@@ -157,7 +156,7 @@ def date_trunc(unit: str, value: datetime.datetime) -> datetime.datetime:
     if unit in spans:
         size, first = spans[unit]
         year = (value.year - first) // size * size + first
-        if year < 1 and not isinstance(value, Infinite) and follows_level_2():
+        if year < 1 and not isinstance(value, Infinite):
             raise DataError("timestamp out of range", sqlstate="22008")
         return date_trunc("year", value).replace(year=max(1, year))
     if unit == "quarter":

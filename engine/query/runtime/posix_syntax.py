@@ -11,10 +11,9 @@ from functools import cache
 from itertools import groupby
 from typing import Final
 
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.errors import DataError, NotSupportedError
 
-_CLASSES: Final = {
+ASCII_CLASSES: Final = {
     "alpha": "a-zA-Z",
     "digit": "0-9",
     "alnum": "a-zA-Z0-9",
@@ -72,7 +71,7 @@ def in_python(pattern: str, flags: int) -> str:
     """
     if pattern.startswith("***"):
         raise DataError("invalid regular expression: quantifier operand invalid", sqlstate="2201B")
-    return "".join(_Reader(pattern, flags).parts())
+    return "".join(PatternReader(pattern, flags).parts())
 
 
 def with_options(flags: int, letters: str, state: str) -> int:
@@ -98,7 +97,7 @@ def without_prefix(pattern: str, flags: int) -> tuple[str, int, bool]:
     return pattern[options.end() :], flags & ~re.VERBOSE if is_literal else flags, is_literal
 
 
-class _Reader:
+class PatternReader:
     """Goes through a pattern once, from left to right."""
 
     def __init__(self, pattern: str, flags: int) -> None:
@@ -127,10 +126,8 @@ class _Reader:
             case "$":
                 return self._taken(1, self._ends)
             case "(" if rest[1:4] in ("?<=", "?<!"):
-                needs_level_2("lookbehind in a regular expression")
                 return self._taken(4, rest[:4])
             case "(" if rest[1:3] == "?#":
-                needs_level_2("a comment in a regular expression")
                 return self._taken(len(self._pattern[self._at :].partition(")")[0]) + 1, "")
             case "(" if rest[1:2] == "?" and rest[2:3] not in (":", "=", "!"):
                 raise DataError("invalid regular expression: quantifier operand invalid", sqlstate="2201B")
@@ -157,7 +154,7 @@ class _Reader:
         letter = self._pattern[self._at + 1 : self._at + 2]
         if letter in _PLACES and in_bracket:
             raise DataError("invalid regular expression: invalid escape \\ sequence", sqlstate="2201B")
-        if (code := _HEXADECIMAL.match(self._pattern, self._at)) and follows_level_2():
+        if code := _HEXADECIMAL.match(self._pattern, self._at):
             return self._taken(len(code[0]), f"\\U{int(code[1][:9], 16):08x}")
         if letter == "c" and self._at + 2 < len(self._pattern):
             return self._taken(3, f"\\x{ord(self._pattern[self._at + 2]) & 31:02x}")
@@ -185,16 +182,14 @@ class _Reader:
         named = _CLASS.match(self._pattern, self._at)
         if named is None:
             return self._taken(1, f"\\{character}" if character in _SET_CHARACTERS else character)
-        if named[1] not in _CLASSES:
+        if named[1] not in ASCII_CLASSES:
             raise DataError(
                 f'invalid regular expression: invalid character class "{named[1]}"',
                 sqlstate="2201B",
-                hint=f"the classes are {', '.join(_CLASSES)}",
+                hint=f"the classes are {', '.join(ASCII_CLASSES)}",
             )
-        if named[1] == "ascii":
-            needs_level_2("the character class ascii")
-        others = _ranges_beyond_ascii(named[1]) if named[1] in _BEYOND_ASCII and follows_level_2() else ""
-        return self._taken(len(named.group()), _CLASSES[named[1]] + others)
+        others = _ranges_beyond_ascii(named[1]) if named[1] in _BEYOND_ASCII else ""
+        return self._taken(len(named.group()), ASCII_CLASSES[named[1]] + others)
 
 
 @cache

@@ -21,7 +21,7 @@ from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_
 from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
 from exdbsql.engine.query.runtime.posix_syntax import in_python, without_prefix
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2, uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
 
@@ -106,7 +106,7 @@ class Expression:
     def _for_long_texts(self) -> regex.Pattern[str]:
         if self._limited is None:
             tree = parsed(self._source, self._flags)
-            if unrolled_size(tree) > _MAX_UNROLLED + 2 * len(self._source) and not uses_old_rules():
+            if unrolled_size(tree) > most_unrolled(self._source):
                 raise DataError("invalid regular expression: regular expression is too complex", sqlstate="2201B")
             translated = Translator(self._flags).text(tree)
             flags = self._flags & (re.IGNORECASE | re.MULTILINE | re.DOTALL)
@@ -136,6 +136,12 @@ class Expression:
         while _in_slices(search_on):
             pass
         return every
+
+
+@overridable
+def most_unrolled(source: str) -> float:
+    """The largest size that an expression may have with its repetitions written out."""
+    return _MAX_UNROLLED + 2 * len(source)
 
 
 def _in_slices(search: Callable[[float], _T]) -> _T:
@@ -170,28 +176,26 @@ def compiled(source: str, flags: int) -> Expression:
         raise DataError(f"invalid regular expression: {error}", sqlstate="2201B") from None
 
 
+@overridable
 def regular_expression(pattern: str, flags: int) -> Expression:
     """A POSIX advanced regular expression as Python's, where both mean the same."""
-    return _translated(pattern, flags, follows_level_2())
+    return _translated(pattern, flags)
 
 
 @lru_cache(maxsize=512)
-def _translated(pattern: str, flags: int, is_level_2: bool) -> Expression:
-    """`is_level_2` keeps the translations of the feature levels apart in the cache."""
+def _translated(pattern: str, flags: int) -> Expression:
     body, flags, is_literal = without_prefix(pattern, flags)
-    if body != pattern:
-        needs_level_2("a regular expression with embedded options")
     return compiled(re.escape(body) if is_literal else in_python(body, flags), flags)
 
 
 def regexp_like(text: str, pattern: str) -> bool:
     """``text ~ pattern``; the end of a line is a letter like others."""
-    return _translated(pattern, re.DOTALL, follows_level_2()).is_found_in(text)
+    return _translated(pattern, re.DOTALL).is_found_in(text)
 
 
 def regexp_ilike(text: str, pattern: str) -> bool:
     """``text ~* pattern``."""
-    return regular_expression(pattern, re.DOTALL | re.IGNORECASE).is_found_in(text)
+    return _translated(pattern, re.DOTALL | re.IGNORECASE).is_found_in(text)
 
 
 NAMES: Final[dict[str, Any]] = {f.__name__: f for f in (regexp_like, regexp_ilike)}

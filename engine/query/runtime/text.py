@@ -8,7 +8,6 @@ from typing import Any, AnyStr, Final
 
 from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
 from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size, checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.text_types import utf8
@@ -30,20 +29,15 @@ def like_matcher(pattern: str, escape: str, ignore_case: bool) -> Callable[[str]
             )
         matches = like_matcher(lower_case(pattern), escape and "\\", False)
 
-        def matches_any_text(text: str) -> bool:
-            if uses_old_rules():
-                return _regex_matcher(pattern, escape and "\\", re.DOTALL | re.IGNORECASE)(text)
-            return bool(matches(lower_case(text)))
-
         if not pattern.isascii():
-            return matches_any_text
-        return lambda text: matches(text.lower()) if text.isascii() else matches_any_text(text)
+            return lambda text: matches(lower_case(text))
+        return lambda text: matches(text.lower() if text.isascii() else lower_case(text))
     if "_" not in pattern and (not escape or escape not in pattern):
         return _simple_matcher(pattern) or _matcher_of_parts(pattern.split("%"))
-    return _regex_matcher(pattern, escape, re.DOTALL)
+    return regex_matcher(pattern, escape, re.DOTALL)
 
 
-def _regex_matcher(pattern: str, escape: str, flags: int) -> Callable[[str], bool]:
+def regex_matcher(pattern: str, escape: str, flags: int) -> Callable[[str], bool]:
     parts = _between_percents(pattern, escape)
     if len(parts) == 1:
         find = re.compile(parts[0], flags).fullmatch
@@ -287,7 +281,7 @@ def character(code: int) -> str:
     """The character with a code point."""
     if code < 0:
         raise DataError("character number must be positive", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
-    if not 0 < code < 0x110000 or (0xD800 <= code < 0xE000 and follows_level_2()):
+    if not 0 < code < 0x110000 or 0xD800 <= code < 0xE000:
         raise DataError(f"requested character not valid: {code}", sqlstate="54000")
     return chr(code)
 

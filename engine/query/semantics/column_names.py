@@ -10,7 +10,7 @@ from typing import Final
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, ScalarSubquery
 from exdbsql.engine.query.ir.plan import output_columns, walk
 from exdbsql.engine.query.semantics import other_dialects
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.syntax import nodes as syntax
 
@@ -26,14 +26,10 @@ _INTERNAL_TYPE_NAMES: Final = {
     "real": "float4",
     "boolean": "bool",
 }
-_LEVEL_1_NAMES: Final = {
-    "current_timestamp": "now",
-    "current_catalog": "current_database",
-    **dict.fromkeys(("localtime", "localtimestamp"), NAMELESS),
-}
 _MOST_BITS_OF_REAL: Final = 24
 
 
+@overridable
 def column_name(node: syntax.Expression, bound: Expr) -> str:
     """The name of the column that `node` computes. `bound` is its bound form."""
     fallback = None
@@ -44,7 +40,7 @@ def column_name(node: syntax.Expression, bound: Expr) -> str:
             case syntax.Call():
                 return _function_name(node.name, bound)
             case syntax.ValueKeyword(name=name):
-                return _LEVEL_1_NAMES[name] if name in _LEVEL_1_NAMES and not follows_level_2() else name
+                return name
             case syntax.Subscript() | syntax.Collate() | syntax.Field():
                 node = node.operand
             case syntax.Cast():

@@ -19,7 +19,6 @@ from exdbsql.engine.query.functions.conversions import (
     with_fields,
     without_padding,
 )
-from exdbsql.engine.query.functions.old_functions import old_version
 from exdbsql.engine.query.functions.reals import for_output
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
@@ -29,7 +28,7 @@ from exdbsql.engine.query.semantics import interval_operations
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, STRICT, StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import decimal_context
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import leftmost
@@ -139,12 +138,13 @@ def find_operator(context: StatementContext, node: syntax.Node, op: str, left: E
     return None if found is None else call_of(context, node, found, (left, right))
 
 
+@overridable
 def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args: Sequence[Expr]) -> Call:
     """The call of an overload with its arguments converted."""
-    function = old_version(found.function) if uses_old_rules() else found.function
+    function = found.function
     converted = []
     for arg, target in zip(args, found.args, strict=True):
-        keeps_spaces = function.name == "octet_length" and arg.type is not None and not uses_old_rules()
+        keeps_spaces = function.name == "octet_length" and arg.type is not None
         if target is not None and not keeps_spaces:
             arg = coerced(context, node, arg, target)
         if target is not None and is_padded(target) and function.name in _COMPARE_ELEMENTS:
@@ -211,7 +211,7 @@ def _number_operation(context: StatementContext, node: syntax.Node, op: str, lef
         if op == "%":
             raise no_operator(context, node, op, (left, right))
         template = "float_divide({0}, {1})" if op == "/" else f"({{0}} {op} {{1}})"
-        if result == REAL and not uses_old_rules():
+        if result == REAL:
             return Call(REAL, nullable, op, f"coerce_real({template})", args, names=(("coerce_real", REAL.coerce),))
         return Call(result, nullable, op, template, args, checked=op != "/")
     if result == NUMERIC:

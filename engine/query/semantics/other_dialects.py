@@ -1,4 +1,4 @@
-"""Names of functions and types that PostgreSQL lacks and that earlier releases accepted."""
+"""Names of functions and types that other dialects have and PostgreSQL lacks."""
 
 from dataclasses import replace
 from typing import Final
@@ -44,6 +44,6 @@ def standard_call(node: syntax.Call) -> syntax.Call:
 
 
 def column_name(function: str) -> str:
-    """The name that earlier releases gave the result of a function."""
+    """The name of the result column of such a function."""
     name = _FUNCTIONS.get(function, function)
     return name if name == function else {"strpos": "position", "var_samp": "variance"}.get(name, name)

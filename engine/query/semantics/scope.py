@@ -219,7 +219,7 @@ class Scope:
             raise self.context.error(node, f'column reference "{name}" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
         if matches:
             return self._column(node, Visible(name, source, matches[0]))
-        if source.is_scalar and name == source.alias:  # Earlier releases gave the column this name.
+        if source.is_scalar and name == source.alias:  # The alias also names the function's only column.
             return source.column(0)
         message = f"column {qualifier[-1]}.{name} does not exist"
         raise self.context.error(node, message, sqlstate.UNDEFINED_COLUMN, did_you_mean(name, source.names))

@@ -1,34 +1,13 @@
-"""Finds what a DDL statement uses that a node of feature level 0 (the first release) rejects.
-
-DDL is replicated as text, and every node parses and applies it. A statement that only some versions accept would
-leave the nodes with different definitions. The names that these functions return are the subjects of error messages.
-
-Feature level 2 needs no list here. The code that accepts more than level 1 says so where it does, be it in the lexer, a
-parser, the binder or :mod:`exdbsql.schema.changes`. Both calls are in :mod:`exdbsql.schema.base.coercion_rules`:
-
-- ``needs_level_2("CREATE TABLE ... LIKE")`` where level 1 rejects the statement. Never call it for DDL that level 1
-  accepts: an old log would no longer replay.
-- ``if follows_level_2():`` around a new outcome for DDL that level 1 accepts, including a new refusal. The other branch
-  keeps the outcome of level 1. Ask only once the outcomes are known to differ.
-
-Outside logged DDL, the first call does nothing and the second returns true. Until level 2 is active, the origin of a
-statement tries it under the rules of level 1 (`level_2_use`). The first call then activates the level or fails with
-0A000. The second activates it if all members support it. DDL that is logged without the level is applied under the
-earlier rules on every node and in every replay, so an entry that a release rejected is rejected again.
-A cache around either call needs ``rules_version()`` in its key.
-"""
+"""Finds the DDL that level 0 logs and then rejects. The names are the subjects of error messages."""
 
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.schema.base.statements import split_tokens
-from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.type_rules import enum_of
-from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.canonical import type_references
 from exdbsql.schema.model.ddl_actions import DropColumn, SetType
@@ -45,7 +24,6 @@ from exdbsql.schema.model.ddl_statements import (
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.table_rules import has_unique_key, index_expressions
-from exdbsql.schema.types.token_reader import TokenReader
 
 _EXPRESSIONS: Final = {
     "regclass in a sequence function": r" (nextval|currval|setval) \( (cast \( )?(\S+|\( \S+ :: text \)) (:: regclass|as regclass \)) [,)]",
@@ -59,31 +37,6 @@ _EXPRESSIONS: Final = {
 """Patterns over an expression's tokens, which are separated by spaces. A quote stands for a string or a quoted name."""
 
 _QUALIFIED_RENAME: Final = "renaming a type that a definition names with its schema"
-
-
-def new_feature(text: str, before: Dictionary) -> str | None:
-    """A feature of the statement that level 0 may lack. A node asks this before it proposes the statement."""
-    (tokens,) = split_tokens(tokenize(text))
-    reader = TokenReader(text, tokens, types=before.types)
-    statement = read_ddl(reader)
-    if any(token.kind is TokenKind.QUOTED_NAME and token.value != bare_name(token.value) for token in tokens):
-        return "a schema other than public"
-    found = reader.new_syntax or new_definition(statement, before)
-    if found is not None:
-        return found
-    if isinstance(statement, AlterType) and isinstance(statement.action, RenameType):
-        texts = [text for table in before.tables.values() for text in _with_index_expressions(table, before)]
-        if any(_qualifications(texts, statement.name)):
-            return _QUALIFIED_RENAME
-    for token in tokens:
-        if token.kind is not TokenKind.STRING:
-            continue
-        if token.value.lower() in ("now", "today", "tomorrow", "yesterday") and text.startswith("::", token.end):
-            return f"a cast of the constant '{token.value}'"
-        written = text[token.start : token.end]
-        if written[0] != "$" and written.count("\n") > token.value.count("\n"):
-            return "a string constant that continues on another line"
-    return None
 
 
 def new_definition(statement: DdlStatement, before: Dictionary) -> str | None:

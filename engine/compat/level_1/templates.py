@@ -1,4 +1,4 @@
-"""Templates as feature levels 0 and 1 read them, for logged DDL and indexes. The results must not change."""
+"""The templates of ``to_char``, ``to_date`` and ``to_number`` as level 1 reads them."""
 
 import re
 from decimal import Decimal

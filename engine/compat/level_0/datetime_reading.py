@@ -1,11 +1,11 @@
-"""``to_date`` and ``to_timestamp`` for `old_functions`. The results, wrong ones included, must not change."""
+"""``to_date`` and ``to_timestamp`` of level 0."""
 
 import datetime
 import re
 from datetime import UTC
 from typing import Any, Final
 
-from exdbsql.engine.query.library.old_templates import template_pieces
+from exdbsql.engine.compat.level_1.templates import template_pieces
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS

@@ -1,0 +1,146 @@
+"""Certifies writes against partial and expression indexes exactly as a node of an earlier feature level does.
+
+All members must reach the same outcome (R2), so every entry is certified under the rules of the level that is active at
+its position. Queries need the current values, and the index holds these. The few rows with a different old value are
+also kept in a second index, which is built on first use.
+"""
+
+import weakref
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from exdbsql.engine.compat.rules import LEVEL_0_RULES, LEVEL_1_RULES
+from exdbsql.engine.database import Database
+from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
+from exdbsql.engine.mvcc.expression_errors import with_known_errors
+from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.keys import same
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.base.overrides import Overrides, overriding
+from exdbsql.schema.errors import Error, IntegrityError
+from exdbsql.schema.model.table import REPLICATED, IndexDef
+
+
+@dataclass(slots=True)
+class _OldIndex:
+    """An index under earlier rules. `different` has the rows with another value, once certification needs them."""
+
+    function: IndexFunction
+    verify: Callable[[Row], Any]
+    different: ComputedIndex | None = None
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class OldIndexRules:
+    """The :class:`~exdbsql.engine.txn.certification.IndexRules` of a feature level."""
+
+    level: int
+    rules: Overrides
+
+    def violation(self, store: TableStore, writes: Mapping[Key, Row | None]) -> Error | None:
+        """Like `constraints.newest_violation`. The caller holds the commit lock."""
+        try:
+            for index in store.checked_indexes:
+                if isinstance(index, ComputedIndex):
+                    self._check(index, writes)
+                elif (violation := constraints.index_violation(store, index, writes)) is not None:
+                    return violation
+        except Error as error:
+            if constraints.newest_violation(store, writes) is None:
+                error.hint = (
+                    f"Until feature level {self.level + 1} is active, rows must also satisfy the index as older nodes "
+                    "evaluate it."
+                )
+                if isinstance(error, IntegrityError):
+                    error.table = None  # ON CONFLICT cannot find the other row, so a retry would not help
+            return error
+        return None
+
+    def differ(self, index: ComputedIndex, rows: Iterable[Row | None]) -> bool:
+        """Whether these rules give one of the rows another unique value, or an error."""
+        verify = self._old(index).verify
+        try:
+            return any(not same(verify(row), index.value_of(row)) and index.unique for row in filter(None, rows))
+        except Error:
+            return True
+
+    def _old(self, index: ComputedIndex) -> _OldIndex:
+        old: _OldIndex = index.variants.get(self) or index.variants.setdefault(self, self._compile(index))
+        return old
+
+    @in_own_context
+    def _compile(self, index: ComputedIndex) -> _OldIndex:
+        rules: Overrides | None = self.rules
+        try:
+            with overriding(rules):
+                compiled = index.compile()
+        except Error:  # No node of that level can have this index.
+            with overriding(rules := None):
+                compiled = index.compile()
+
+        def value_of(row: Row) -> Any:
+            with overriding(rules):
+                return compiled.value_of(row)
+
+        verify = with_known_errors(f"the expression of index {index.name}", value_of)
+        return _OldIndex(IndexFunction(value_of, compiled.parts), verify)
+
+    def _check(self, index: ComputedIndex, writes: Mapping[Key, Row | None]) -> None:
+        old, claimed = self._old(index), set()
+        for value in map(old.verify, filter(None, writes.values())):
+            if index.unique and not index.is_null(value):
+                if value in claimed or _is_taken(index, old, value, writes):
+                    raise constraints.unique_violation(index.store, index, value)
+                claimed.add(value)
+
+
+_BY_LEVEL: Final = {0: OldIndexRules(0, LEVEL_0_RULES), 1: OldIndexRules(1, LEVEL_1_RULES)}
+
+
+def use_level(database: Database, level: int) -> None:
+    """Certify the following entries under the rules of a feature level. The caller holds the commit lock."""
+    database.certification.rules = _BY_LEVEL.get(level)
+    for store in database.tables.values():
+        for index in store.checked_indexes:
+            while isinstance(index, ComputedIndex) and index.variants:
+                if (different := index.variants.popitem()[1].different) is not None:
+                    store.retired.remove(weakref.ref(different))
+                    store.adopt_indexes(store.indexes)
+
+
+def depends_on_level(transaction: Transaction) -> bool:
+    """Whether level 1 gives a replicated row of the transaction another unique value, or an error."""
+    return any(
+        _BY_LEVEL[1].differ(index, overlay.writes.values())
+        for store, overlay in transaction.by_table.items()
+        for index in store.checked_indexes
+        if isinstance(index, ComputedIndex) and store.kind is REPLICATED
+    )
+
+
+def _is_taken(index: ComputedIndex, old: _OldIndex, value: Any, writes: Mapping[Key, Row | None]) -> bool:
+    """Whether a row outside `writes` has this value under the old rules."""
+    keys = index.keys(value) + _different(index, old).keys(value)
+    return any(key not in writes and same(old.verify(index.store.rows[key]), value) for key in keys)
+
+
+def _different(index: ComputedIndex, old: _OldIndex) -> ComputedIndex:
+    if old.different is None:
+        store, old_value_of, value_of = index.store, old.function.value_of, index.value_of
+
+        def if_different(row: Row) -> Any:
+            value = old_value_of(row)
+            return OUTSIDE if same(value, value_of(row)) else value
+
+        function = IndexFunction(if_different, old.function.parts)
+        old.different = ComputedIndex(store, IndexDef(index.name, store.name, index.definition), lambda: function)
+        with overriding(None):
+            old.different.add_many(store.rows)
+        store.retired.append(weakref.ref(old.different))  # commits maintain it, but no plan can choose it
+        store.adopt_indexes(store.indexes)
+    return old.different

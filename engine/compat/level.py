@@ -1,0 +1,48 @@
+"""Collects the replacements of one feature level."""
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final, NoReturn, TypeVar
+
+from exdbsql.schema.base.overrides import Overrides
+from exdbsql.schema.errors import Error, NotSupportedError
+
+AnyFunction = Callable[..., Any]
+F = TypeVar("F", bound=AnyFunction)
+
+
+class Level:
+    """A feature level. A replacement gets the function that it replaces as its first argument."""
+
+    def __init__(self, number: int) -> None:
+        self._missing = f" requires feature level {number + 1} on every member of the cluster"
+        self.replacements: dict[AnyFunction, AnyFunction] = {}
+
+    def replaces(self, *targets: AnyFunction) -> Callable[[F], F]:
+        """Register a replacement for functions that are `overridable` or that generated code calls."""
+
+        def register(replacement: F) -> F:
+            assert self.replacements.keys().isdisjoint(targets), "a level has one replacement for a function"
+            self.replacements |= dict.fromkeys(targets, replacement)
+            return replacement
+
+        return register
+
+    def overrides(self, later: Overrides | None = None, fallback: Overrides | None = None) -> Overrides:
+        """The replacements of this level, around those of a `later` one."""
+        functions = {} if later is None else dict(later.functions)
+        for target, replacement in self.replacements.items():
+            functions[target] = partial(replacement, functions.get(target) or getattr(target, "__wrapped__", target))
+        return Overrides(functions, fallback)
+
+    def refuse(self, feature: str) -> NoReturn:
+        """Raise the error for a feature that this level lacks."""
+        raise NotSupportedError(feature + self._missing, hint="Run the statement again on an upgraded node.")
+
+    def refused_feature(self, error: Error) -> str | None:
+        """The feature that an error of `refuse` names, or None for another error."""
+        return error.message.removesuffix(self._missing) if error.message.endswith(self._missing) else None
+
+
+LEVEL_0: Final = Level(0)
+LEVEL_1: Final = Level(1)

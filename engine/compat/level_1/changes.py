@@ -1,0 +1,90 @@
+"""The effect that DDL had on definitions, sequences and foreign keys at level 1."""
+
+from typing import Any
+
+from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
+from exdbsql.engine.ddl import altered_rows
+from exdbsql.engine.ddl.new_columns import volatile_column
+from exdbsql.engine.txn import foreign_key_checks
+from exdbsql.engine.txn.rebuilds import same_key
+from exdbsql.engine.txn.sequences import SequenceValues
+from exdbsql.schema.changes import action_order, alter_changes, alter_identity, apply, view_dependencies
+from exdbsql.schema.changes.other_relations import for_actual_kind
+from exdbsql.schema.changes.view_dependencies import RelationChange, may_use_column
+from exdbsql.schema.model import sequences
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, DropTable
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.types.sql_types import SqlType
+
+
+@LEVEL_1.replaces(apply.apply_ddl)
+def _apply_ddl(current: AnyFunction, before: Dictionary, statement: DdlStatement) -> Dictionary:
+    if for_actual_kind(before, statement) is not statement:
+        LEVEL_1.refuse("ALTER TABLE or ALTER INDEX on another kind of relation")
+    after: Dictionary = current(before, statement)
+    cascades = isinstance(statement, DropTable) and statement.cascade
+    if cascades and any(table.columns != before.tables[name].columns for name, table in after.tables.items()):
+        LEVEL_1.refuse("DROP TABLE ... CASCADE for a sequence that another table uses")
+    return after
+
+
+@LEVEL_1.replaces(action_order.in_valid_order)
+def _in_written_order(current: AnyFunction, statement: AlterTable, apply_actions: AnyFunction) -> AlterTable:
+    is_reordered: bool = current(statement, apply_actions) is not statement
+    if is_reordered:
+        LEVEL_1.refuse("an action of ALTER TABLE that depends on a later one")
+    return statement
+
+
+@LEVEL_1.replaces(
+    alter_changes.without_sequence_defaults,
+    alter_identity.with_sequence_type,
+    view_dependencies.with_renamed_constants,
+    view_dependencies.without_views_naming,
+)
+def _unchanged(_: AnyFunction, dictionary: Dictionary, *arguments: Any, **options: Any) -> Dictionary:
+    return dictionary
+
+
+@LEVEL_1.replaces(view_dependencies.views_using)
+def _views_using(_: AnyFunction, dictionary: Dictionary, table: str, column: str) -> list[str]:
+    if any(may_use_column(view, column) for view in dictionary.views_reading(table)):
+        LEVEL_1.refuse("changing a column under a view")
+    return []
+
+
+@LEVEL_1.replaces(view_dependencies.with_adapted_views)
+def _with_same_views(_: AnyFunction, before: Dictionary, after: Dictionary, change: RelationChange) -> Dictionary:
+    for view in before.views_reading(change.name):
+        if change.name != change.new_name or any(may_use_column(view, old) for old in change.renamed_columns):
+            LEVEL_1.refuse("renaming a relation or a column under a view")
+    return after
+
+
+@LEVEL_1.replaces(sequences.kept_bounds)
+def _kept_bounds(_: AnyFunction, old: Sequence, sql_type: SqlType, increment: int) -> tuple[int, int]:
+    """A default bound also follows a change of direction."""
+    low, high = sequences.natural_bounds(old.type, old.increment)
+    new_low, new_high = sequences.natural_bounds(sql_type, increment)
+    return new_low if old.minimum == low else old.minimum, new_high if old.maximum == high else old.maximum
+
+
+@LEVEL_1.replaces(SequenceValues.adapt_position, SequenceValues.keep_start)
+def _keep_position(*_: Any) -> None:
+    """A new increment applies after the next value, and a new start moves an unused sequence."""
+
+
+@LEVEL_1.replaces(altered_rows.write_all_rows)
+def _write_all_rows(current: AnyFunction, action: altered_rows.Action, *arguments: Any) -> None:
+    *_, seen = arguments
+    is_computed = volatile_column(action.statement, action.made, action.new) is not None
+    if seen and action.is_shared and not (action.rows_differ or is_computed or same_key(action.old, action.new)):
+        LEVEL_1.refuse("changing the primary key of a table whose rows the same transaction writes")
+    current(action, *arguments)
+
+
+@LEVEL_1.replaces(foreign_key_checks.validate_rows)
+def _validate_rows(current: AnyFunction, reference: Any, written: foreign_key_checks.Written) -> Any:
+    """A stored row cannot reference a row that the same transaction writes."""
+    return current(reference, {table: dict.fromkeys(rows) for table, rows in written.items()})

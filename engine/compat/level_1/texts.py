@@ -1,0 +1,52 @@
+"""The results that the functions of text and bytea had at level 1."""
+
+import re
+from typing import Any
+
+from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
+from exdbsql.engine.query.library import byte_values, text_values
+from exdbsql.engine.query.runtime.text import character
+from exdbsql.schema.errors import DataError
+
+
+@LEVEL_1.replaces(byte_values.encode)
+def _encode(current: AnyFunction, data: bytes, form: str) -> str:
+    text: str = current(data, form)
+    return text.removesuffix("\n") if form.lower() == "base64" else text
+
+
+@LEVEL_1.replaces(byte_values.convert_to)
+def _convert_to(_: AnyFunction, text: str, name: str) -> bytes:
+    try:
+        return text.encode(name)
+    except (LookupError, UnicodeError):
+        raise DataError(f'cannot convert to encoding "{name}"', sqlstate="22P05") from None
+
+
+@LEVEL_1.replaces(byte_values.convert_from)
+def _convert_from(_: AnyFunction, data: bytes, name: str) -> str:
+    try:
+        return data.decode(name)
+    except (LookupError, UnicodeError):
+        raise DataError(f'invalid byte sequence for encoding "{name}"', sqlstate="22021") from None
+
+
+@LEVEL_1.replaces(character)
+def _character(current: AnyFunction, code: int) -> Any:
+    return chr(code) if 0xD800 <= code < 0xE000 else current(code)
+
+
+@LEVEL_1.replaces(text_values.unistr)
+def _unistr(current: AnyFunction, text: str) -> str:
+    """U+0000 is accepted, and surrogates stay apart."""
+
+    def decoded(found: re.Match[str]) -> Any:
+        code = int(next(filter(None, found.groups()), "1"), 16)
+        return chr(code) if code == 0 or 0xD800 <= code < 0xE000 else current(found[0])
+
+    return text_values.UNICODE_ESCAPE.sub(decoded, text)
+
+
+@LEVEL_1.replaces(text_values.format_width)
+def _format_width(_: AnyFunction, value: Any) -> int:
+    return int(value)

@@ -1,0 +1,73 @@
+"""The rules of each feature level, and the test whether a new statement is valid under level 1."""
+
+from typing import Final
+
+from exdbsql.engine.compat.level import LEVEL_0, LEVEL_1
+from exdbsql.engine.compat.level_0 import binding as binding_0
+from exdbsql.engine.compat.level_0 import syntax, values
+from exdbsql.engine.compat.level_1 import (
+    binding,
+    changes,
+    dates,
+    ddl_check,
+    documents,
+    grammar,
+    numbers,
+    patterns,
+    texts,
+)
+from exdbsql.engine.ddl.alterations import check_expressions, check_using, single_steps
+from exdbsql.schema.base.overrides import overriding, register_fallback
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import Dictionary
+
+MODULES: Final = (
+    binding,
+    changes,
+    dates,
+    ddl_check,
+    documents,
+    grammar,
+    numbers,
+    patterns,
+    texts,
+    binding_0,
+    syntax,
+    values,
+)
+"""Importing these registers their replacements."""
+
+LEVEL_0_RULES: Final = LEVEL_0.overrides(LEVEL_1.overrides())
+LEVEL_1_RULES: Final = LEVEL_1.overrides(fallback=LEVEL_0_RULES)
+
+register_fallback(LEVEL_1_RULES)
+
+
+def level_2_feature(text: str, before: Dictionary) -> str | None:
+    """Name what level 1 lacks to apply a DDL statement. Return None if it lacks nothing.
+
+    Raises:
+        Error: level 1 lacks something, and the statement is invalid at the current level too.
+    """
+    try:
+        with overriding(LEVEL_1_RULES):
+            _try(text, before)
+    except Error as refusal:
+        feature = LEVEL_1.refused_feature(refusal)
+        try:
+            with overriding(None):
+                _try(text, before)
+        except Error:
+            if feature is None:
+                return None  # It may become valid before its place in the log.
+            raise
+        return feature or "this form of the statement"
+    return None
+
+
+def _try(text: str, before: Dictionary) -> None:
+    for step, made in single_steps(before, parse_ddl(text, before.types)[0]):
+        check_expressions(before, made)
+        check_using(step, before, made)
+        before = made

@@ -1,0 +1,67 @@
+"""Knowledge of earlier releases stays in engine/compat and in docs/upgrading.md."""
+
+import re
+
+from released import ROOT
+
+from exdbsql.engine.compat import allow_list
+from exdbsql.engine.compat.rules import LEVEL_0_RULES
+from exdbsql.engine.query.functions.information_functions import SIGNATURES
+from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.functions.signatures import Function
+
+SOURCES = {
+    path.relative_to(ROOT).as_posix(): path.read_text(encoding="utf-8")
+    for folder in ("schema", "engine", "cluster", "exdbsql", "shell")
+    for path in (ROOT / folder).rglob("*.py")
+    if path.resolve() == ROOT.resolve() / path.relative_to(ROOT) and "compat" not in path.parts[len(ROOT.parts) :]
+}
+
+
+def files_with(pattern, *folders):
+    return {name for name, text in SOURCES.items() if name.startswith(folders or "") and re.search(pattern, text)}
+
+
+def test_the_front_end_the_library_and_consensus_know_one_version():
+    pattern = r"(?i)feature[ _]level|\blevel[ _][012]\b|(first|second|earlier|previous) releases?\b(?! an)"
+    assert files_with(pattern, "schema/", "engine/query/", "engine/mvcc/", "cluster/core/") == set()
+
+
+def test_few_modules_ask_for_overrides_or_set_them():
+    assert files_with(r"\b(active_overrides|overriding|fallbacks)\(") == {
+        "engine/ddl/altered_rows.py",
+        "engine/ddl/transactional.py",
+        "engine/query/binder/casts.py",
+        "engine/query/binder/definitions.py",
+        "engine/txn/rebuilds.py",
+        "exdbsql/database/database.py",
+        "exdbsql/database/startup_schema.py",
+        "schema/base/overrides.py",
+    }
+
+
+def test_each_overridable_function_has_a_replacement_and_none_is_added():
+    """DDL at the current level is logged as its result, so a new feature needs none."""
+    marked = sum(len(re.findall(r"(?m)^ *@overridable$", text)) for text in SOURCES.values())
+    replaced = [one for one in LEVEL_0_RULES.functions if _is_marked(one) and ".compat." not in one.__module__]
+    assert marked == len(replaced) <= 61
+
+
+def _is_marked(function):
+    return getattr(function, "__globals__", {}).get("__name__") == "exdbsql.schema.base.overrides"
+
+
+def test_the_signatures_of_level_1_still_exist():
+    """A changed signature would make old logs fail, because the allow-list would not find it."""
+    current = [one for table in (REGISTRY.functions, REGISTRY.operators) for ones in table.values() for one in ones]
+    current += [Function(name, args, result, "") for name, (forms, result) in SIGNATURES.items() for args in forms]
+    missing = allow_list.signatures() - set(map(allow_list.signature, current))
+    assert missing == {f"to_reg{kind}(text)" for kind in ("class", "namespace", "role", "type")}  # bound by rule
+
+
+def test_only_the_upgrade_guide_speaks_of_releases():
+    pattern = (
+        r"(?i)(first|second|earlier|previous|older) release|e820670|2b5eeb6|feature level [01]|older (node|member)"
+    )
+    pages = [ROOT / "README.md", *(ROOT / "docs").glob("*.md")]
+    assert [page.name for page in pages if re.search(pattern, page.read_text(encoding="utf-8"))] == ["upgrading.md"]
