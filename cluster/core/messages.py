@@ -206,14 +206,14 @@ class Watermark(NamedTuple):
 
 
 class Watermarks(NamedTuple):
-    """R6 (d): the highest watermarks that the sender knows. The receiver must support feature level 1."""
+    """R6 (d): the highest watermarks that the sender knows."""
 
     cluster: int
     marks: tuple[Watermark, ...]
 
 
 class KnownQuorum(NamedTuple):
-    """R6 (a): members that the leader's quorum callback accepts. The receiver must support feature level 1."""
+    """R6 (a): members that the leader's quorum callback accepts."""
 
     cluster: int
     asker_incarnation: int

@@ -141,8 +141,6 @@ class Core:
         self.known: dict[int, Member] = {m.node_id: m for m in config.members}
         self.begin_elsewhere: set[int] = set()
         """Nodes whose state machine does not begin where this one's did (the host knows): the log from its first entry on is not for them."""
-        self.extended_peers: set[int] = set()
-        """Nodes that can read the messages of feature level 1, according to the host."""
         self.known[self.id] = self.me
         self.present: dict[int, int] = {}
         self.leaderless_since = 0

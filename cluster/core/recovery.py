@@ -65,7 +65,7 @@ class Recovery:
             c.leading.learn_incarnation(sender, m.incarnation)
         if c.phase == NORMAL:
             c.send(sender, Answer(c.cluster, m.incarnation, c.term, c.configuration))
-        if c.role == LEADER and c.rule.callback is not None and sender in c.extended_peers:
+        if c.role == LEADER and c.rule.callback is not None:
             self._name_quorum(sender, m.incarnation)
 
     def _name_quorum(self, asker: int, incarnation: int) -> None:
@@ -106,10 +106,9 @@ class Recovery:
         answered = self.answers.keys() - {c.id}
         if c.rule.is_half(newest, answered):
             return True
-        if quorum is not None and quorum.configuration == newest:
-            return all(member.node_id in answered for member in quorum.members)
-        # A leader of feature level 0 names no quorum. If the callback needs no peer, no further answer could help.
-        return not answered <= c.extended_peers and c.rule.is_quorum(newest, ())
+        if quorum is None or quorum.configuration != newest:
+            return False
+        return all(member.node_id in answered for member in quorum.members)
 
     def complete(self) -> None:
         """Adopt the highest reported term and count as having voted in it."""

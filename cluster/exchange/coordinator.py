@@ -407,7 +407,7 @@ class ExchangeCoordinator:
 
     def _ship(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         wanted = frames.vectors_from_wire(fields[0])
-        self._serve(sender, name, self._stream(sender, name, wanted, frames.is_extended(fields)))
+        self._serve(sender, name, self._stream(sender, name, wanted))
 
     def _serve(self, origin: int, name: str, steps: Steps[None]) -> None:
         """Run a task for another node's operation. A failure aborts the operation and is reported to its origin."""
@@ -427,15 +427,15 @@ class ExchangeCoordinator:
         self._serving[name] = origin
         self.tasks.start(guarded(), name)
 
-    def _stream(self, origin: int, name: str, wanted: Mapping[str, Vector], is_extended: bool) -> Steps[None]:
-        if is_extended and (total := count_unknown(self._store, wanted)) > tasks.TURN_ROWS:
+    def _stream(self, origin: int, name: str, wanted: Mapping[str, Vector]) -> Steps[None]:
+        if (total := count_unknown(self._store, wanted)) > tasks.TURN_ROWS:
             self._answers.send(origin, name, frames.progress_frame(name, Progress(Phase.TRANSFERRING, 0, total)))
         with closing(self._store.read_changes(wanted)) as pieces:
             for piece in pieces:
                 if piece is None:
                     yield BLOCKED
                     continue
-                frame, cost = frames.shipment_frame(name, piece, is_extended)
+                frame, cost = frames.shipment_frame(name, piece)
                 if not self._answers.send(origin, name, frame):
                     return
                 yield cost
@@ -464,8 +464,7 @@ class ExchangeCoordinator:
         if reader is None or told is None:  # lost sight of the origin since, which may not know it
             self._tell_failure(sender, name, ClusterError("an earlier part of the shipment was lost", retryable=True))
             return
-        if frames.is_extended(fields):
-            self._watchers[name] = sender
+        self._watchers[name] = sender
         told = {table: told.get(table, {}) for table in reader.vectors}
         self._serve(sender, name, self._validate(sender, name, reader, told, fields))
 

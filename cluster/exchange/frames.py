@@ -19,9 +19,9 @@ LOST         anyone  nothing: what the origin and this node told each other may 
 PROGRESS     anyone  phase, rows done, total
 ============ ======= ===========================================================================================
 
-A node of feature level 1 appends true to VECTORS, WANT and SHIPPED, which older nodes ignore. Only such a node receives
-PROGRESS, and changes by column: keys, rows, origins (only the first if all are equal) and counters (only the first if
-they are consecutive). Such a SHIPMENT frame also ends with true.
+VECTORS, WANT and SHIPPED end with true, without which a node of feature level 1 sends no PROGRESS and no columns. A
+SHIPMENT with changes also ends with true, and has them by column: keys, rows, origins (only the first if all are equal)
+and counters (only the first if they are consecutive).
 """
 
 import struct
@@ -71,10 +71,10 @@ def frame(step: int, operation: str, *rest: object) -> Frame:
     return [EXCHANGE, step, operation, *rest]
 
 
-def shipment_frame(operation: str, piece: TableShipment, by_column: bool) -> tuple[Frame, int]:
+def shipment_frame(operation: str, piece: TableShipment) -> tuple[Frame, int]:
     """The frame for one piece, and the cost of making it in narrow rows."""
     count = len(piece.changes)
-    if by_column and count:
+    if count:
         changes = columns_of(piece.changes)
         origins = changes.origins[:1] if changes.origins.count(changes.origins[0]) == count else changes.origins
         first = changes.counters[0]
@@ -101,11 +101,6 @@ def progress_from_wire(fields: Sequence[Any]) -> Progress:
     if list(map(type, fields)) != [int] * 3 or fields[0] not in list(Phase):
         raise ProtocolError("a progress report is malformed")
     return Progress(Phase(fields[0]), *fields[1:])
-
-
-def is_extended(fields: Sequence[Any]) -> bool:
-    """Whether the sender of a VECTORS, WANT or SHIPPED frame understands PROGRESS and changes by column."""
-    return len(fields) > 1 and fields[1] is True
 
 
 def vector_to_wire(vector: Mapping[int, int]) -> bytes:

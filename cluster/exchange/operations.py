@@ -157,7 +157,6 @@ class Scatter(Operation):
         super().__init__(*arguments)
         self._waiting: dict[int, dict[str, Vector]] = {}  # targets whose stream has not begun, with their vectors
         self._streams = 0
-        self._extended: set[int] = set()
         self._progress: dict[int, Progress] = {}
         self._asked = set(self.nodes)  # vectors not told yet
         self._unprepared: set[int] = set()
@@ -172,8 +171,6 @@ class Scatter(Operation):
     def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:
         if step == frames.VECTORS and sender in self._asked and fields:
             self._asked.discard(sender)
-            if frames.is_extended(fields):
-                self._extended.add(sender)
             self._ship(sender, frames.vectors_from_wire(fields[0]))
         elif step == frames.PREPARED and sender in self._unprepared and fields:
             self._unprepared.discard(sender)
@@ -223,7 +220,7 @@ class Scatter(Operation):
                 if piece is None:
                     yield BLOCKED
                 elif piece.changes or not _covers(known[piece.table], piece.vector):
-                    frame, cost = frames.shipment_frame(self.name, piece, self._extended.issuperset(group))
+                    frame, cost = frames.shipment_frame(self.name, piece)
                     sent += frames.rows_in(piece)
                     for target in group:
                         self._progress[target] = Progress(Phase.TRANSFERRING, sent, max(sent, total))

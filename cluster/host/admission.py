@@ -92,8 +92,6 @@ class Admission:
         """A peer is let in: its dictionary is one that this cluster started from."""
         self.reasons.pop(hello.node_id, None)
         self._levels.learn(hello.node_id, hello.level, hello.known_levels)
-        extended = self._replica.core.extended_peers
-        (extended.add if hello.level >= 1 else extended.discard)(hello.node_id)
         begins_alike = digest_of(hello.dictionary) == digest_of(self._schema_text)
         elsewhere = self._replica.core.begin_elsewhere
         (elsewhere.discard if begins_alike else elsewhere.add)(hello.node_id)

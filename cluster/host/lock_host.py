@@ -7,7 +7,6 @@ from exdbsql.cluster.features import TABLE_LOCKS, MemberLevels
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.host.sequence_host import NodeSequenceHost
-from exdbsql.cluster.locks.messages import LOCK_LEVEL
 from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.weak import WeakLocks
@@ -36,13 +35,10 @@ class NodeLockHost:
         core, transport = self._core, self._ready_loop.transport
         if transport is None or self._ready_loop.ended:
             return
-        if core.leader == core.id:
-            if core.term != self._term:
-                self._term, self._term_start = core.term, core.log.last_index
-            self.service.follow(core.term, serves=True, peers=[*filter(self._supports_locks, transport.up_peers())])
-        else:
-            is_released = core.leader is not None and not self._supports_locks(core.leader)
-            self.service.follow(core.term, serves=is_released, peers=())
+        leads = core.leader == core.id
+        if leads and core.term != self._term:
+            self._term, self._term_start = core.term, core.log.last_index
+        self.service.follow(core.term, serves=leads, peers=transport.up_peers() if leads else ())
         is_connected = core.leader == core.id or core.leader in transport.up_peers()
         self.advisory.look(reaches_leader=is_connected and core.has_quorum())
 
@@ -66,9 +62,6 @@ class NodeLockHost:
             if at_once:
                 self._ready_loop.run()
 
-    def _supports_locks(self, node_id: int) -> bool:
-        return self._levels.known.get(node_id, 0) >= LOCK_LEVEL
-
     def has_weak_locks(self, node_id: int) -> bool:
         """Whether a node knows weak table locks and all row lock modes."""
         return self._levels.known.get(node_id, 0) >= TABLE_LOCKS
@@ -89,7 +82,7 @@ class NodeLockHost:
         return max(core.commit, self._term_start) if core.leader == core.id else core.commit
 
     def transmit(self, node_id: int, packet: list[Any]) -> None:
-        """Send a packet, unless the node has restarted with an older version."""
+        """Send a packet."""
         transport = self._ready_loop.transport
-        if transport is not None and self._supports_locks(node_id):
+        if transport is not None:
             transport.send(node_id, [LOCKS, *packet])

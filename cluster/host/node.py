@@ -325,10 +325,7 @@ class ClusterNode:
         """Send a request to another node's service without waiting. The result is its reply or an error."""
 
         def send(request: Request) -> None:
-            if self._runtime.levels.known.get(node_id) == 0:
-                request.settle(ClusterError(f"node {node_id} runs an older version"))
-            else:
-                self._runtime.peer_calls.call(node_id, arguments, request.settle)
+            self._runtime.peer_calls.call(node_id, arguments, request.settle)
 
         request = Request(send)
         self._listener.put(request)

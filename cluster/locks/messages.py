@@ -18,9 +18,6 @@ from exdbsql.schema.base.lock_modes import (
     UPDATED,
 )
 
-LOCK_LEVEL: Final = 1
-"""The feature level from which a node understands these messages. They need no activation in the log."""
-
 RECLAIM: Final = 1
 """The client's first message: the locks that its sessions hold, and its applied position."""
 ACQUIRE: Final = 2

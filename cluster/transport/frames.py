@@ -13,15 +13,15 @@ The content after the kind is:
 - HELLO: see handshake.py. It is the first frame of a connection, apart from AUTH.
 - WELCOME: the acceptor's own hello.
 - REFUSED: see handshake.py. The connection is then closed.
-- PING, PONG: a number. A ping follows ``keepAliveTime`` of silence, and may add for how many ms its sender will pause.
+- PING, PONG: a number. A ping follows ``keepAliveTime`` of silence.
 - CONSENSUS: one message of the replica. channels.py chooses the connection.
 - STOP: nothing. The sender has called ``stop()``; this counts only without a quorum.
 - ASK_APPLIED: a request number and a log position. The receiver replies once it has applied that position.
 - APPLIED: the request number.
 - GIL_CONTENTION: the sender's percentage of delayed samples (cluster/host/leader_transfer.py).
 - REACH: the ids of the nodes that the sender reaches, including itself (same module).
-- LOCKS: a packet of cluster/locks/channel.py. It is sent only to nodes of feature level 1.
-- PROGRESS: the sender's version, commit index and applied position. It is sent only to nodes of feature level 1.
+- LOCKS: a packet of cluster/locks/channel.py.
+- PROGRESS: the sender's version, commit index and applied position.
 - EXCHANGE: see cluster/exchange/frames.py.
 - PEER_CALL, PEER_REPLY: see cluster/host/peer_calls.py.
 - DISCOVER: nothing. It is sent instead of HELLO.

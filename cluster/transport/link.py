@@ -4,8 +4,7 @@ A link is an ``asyncio.Protocol``. Its owner receives the frames in order and on
 in one turn of the event loop share a system call. Invalid data closes only this link. The link records when it last
 received data, and the owner decides on timeouts.
 
-A pong echoes its ping's number, which distinguishes it from older pongs. A node of feature level 0 announces a long
-pause in a ping, so that its peer does not consider it dead.
+A pong echoes its ping's number, which distinguishes it from older pongs.
 """
 
 import asyncio
@@ -32,9 +31,6 @@ UNSENT_LIMIT: Final = 1024 * 1024 * 1024
 
 LINGER_S: Final = 0.3
 """For how long a polled connection that is closed waits for the other end to close too, in s: TCP repeats what was lost after 0.2."""
-
-LONGEST_SILENCE_MS: Final = 600_000
-"""Nobody may announce a longer one: a node that dies in it without closing its connections is not missed before."""
 
 
 _MIN_RTT: Final = struct.Struct("=148xI")
@@ -129,7 +125,6 @@ class Link(asyncio.Protocol):
         channel: "control" or "bulk", "" until the handshake has told.
         last_heard: `time.monotonic()`, which is the event loop's time, in s, at which something last arrived.
         last_pong: number of the newest ping that was answered.
-        silent_until: the other end has said that it will be silent until then; 0 from its next word on.
         deciding: the handshake waits for the answer of a third process.
         problem: what ended it; where the handshake was not over, the owner says so.
         closed: done when the connection is gone.
@@ -145,7 +140,6 @@ class Link(asyncio.Protocol):
         self.channel = ""
         self.last_heard = 0.0
         self.last_pong = 0
-        self.silent_until = 0.0
         self.deciding = False
         self.problem: Exception | None = None
         self.reader = FrameReader()
@@ -256,7 +250,6 @@ class Link(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         self._traffic.received += len(data)
         self.last_heard = monotonic()
-        self.silent_until = 0.0
         try:
             for frame in self.reader.feed(data):
                 self._take(frame)
@@ -274,8 +267,6 @@ class Link(asyncio.Protocol):
             return
         kind: int = frame[0]
         if kind == PING and self.was_admitted:
-            if len(frame) > 2 and type(frame[2]) is int:
-                self.silent_until = self.last_heard + min(frame[2], LONGEST_SILENCE_MS) / 1000
             self.send([PONG, *frame[1:2]])
         elif kind == PONG and self.was_admitted:
             if len(frame) > 1 and type(frame[1]) is int:

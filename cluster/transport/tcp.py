@@ -6,7 +6,7 @@ It runs in the listener's event loop and starts no threads. It guarantees:
    `peer_up` and `peer_down` alternate.
 2. Frames of one channel arrive in order, or the channel's failure is reported.
 3. A closed connection is detected immediately. A connection that is silent for ``keepAliveTime * keepAliveProbes`` is
-   closed. Stalls of this process and pauses announced by the peer do not count as silence.
+   closed. Stalls of this process do not count as silence.
 4. Lost connections to wanted peers are retried every ``connectInterval``.
 5. A node id is refused while another process with that id answers a ping. A killed process has closed its connections,
    so its successor is admitted immediately.
@@ -683,10 +683,9 @@ class TcpTransport:
         now = self._loop.time()
         held_up = max(0.0, now - self._watch_due)
         for peer in self._peers.values():
-            is_excused = any(link.silent_until > now for link in peer.links())
             longest_ms = 0.0
             for link in peer.links():
-                link.last_heard = now if link.has_drained() or is_excused else min(now, link.last_heard + held_up)
+                link.last_heard = now if link.has_drained() else min(now, link.last_heard + held_up)
                 longest_ms = max(longest_ms, self._watch_link(link, (now - link.last_heard) * 1000))
             if longest_ms and peer.up:  # said once, however many connections there are
                 log.warning("node %d has been silent for %d ms: closing its connections", peer.node_id, int(longest_ms))

@@ -531,7 +531,7 @@ class NodeStorage:
         return not self.is_alone and self._checkpoints.is_due and not self.engine.exchange.delays_checkpoint
 
     def end(self, checkpoint: Callable[[], Checkpoint | None]) -> None:
-        """Replace the records of large exchanges by a checkpoint, which a node of feature level 0 can read."""
+        """Replace the records of large exchanges by a checkpoint, so that the next start need not replay them."""
         if self.engine.exchange.has_logged_pieces and not (self.is_alone or self._is_replaced):
             made = checkpoint()
             try:

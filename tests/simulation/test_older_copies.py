@@ -13,9 +13,6 @@ class WatermarkWorld(World):
 
     restored = None
 
-    def equip(self, node):
-        node.replica.core.extended_peers.update(set(range(16)) - {node.id})
-
     def heard(self, node, event):
         if node.replica.core.rollback.is_asking and node is not self.restored:
             raise Violation(f"seed {self.seed}: node {node.id} takes its own disk for an older copy")
@@ -68,7 +65,7 @@ def test_an_older_copy_loses_no_commit(seeds):
 @pytest.mark.parametrize("seed", range(4))
 def test_commits_are_lost_without_watermarks(seed):
     with pytest.raises(Violation, match="lacks the committed entry|two leaders"):
-        restore_older_copy(seed, lambda replica: replica.core.extended_peers.clear())
+        restore_older_copy(seed, lambda replica: setattr(replica.core.rollback, "_merge", lambda marks: None))
 
 
 @pytest.mark.timeout(300)

@@ -4,20 +4,18 @@ import pytest
 from replicas import Cluster, members
 
 
-def start(cluster, node_id, size, callback, level=1):
-    replica = cluster.start(node_id, members(*[1] * size), callback)
-    replica.core.extended_peers.update(range(9) if level else ())
+def start(cluster, node_id, size, callback):
+    cluster.start(node_id, members(*[1] * size), callback)
 
 
-@pytest.mark.parametrize("level", [0, 1])
 @pytest.mark.parametrize("size", [2, 3, 5])
-def test_nodes_join_if_the_callback_accepts_every_set(size, level):
+def test_nodes_join_if_the_callback_accepts_every_set(size):
     cluster = Cluster()
-    start(cluster, 0, size, lambda ids: True, level)
+    start(cluster, 0, size, lambda ids: True)
     cluster.run(cluster.all_ready)
     cluster.nodes[0].submit(b"first")
     for node_id in range(1, size):
-        start(cluster, node_id, size, lambda ids: True, level)
+        start(cluster, node_id, size, lambda ids: True)
         cluster.run(cluster.all_ready)
         assert cluster.ledgers[node_id].lines == [b"first"]
 

@@ -10,9 +10,8 @@ import pytest
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.cluster.transport.discover import ask_who_is_there, discover
-from exdbsql.cluster.transport.frames import CONTROL, MEMBERS, PING
+from exdbsql.cluster.transport.frames import CONTROL, MEMBERS
 from exdbsql.cluster.transport.handshake import PROTOCOL_VERSION, Hello, Refusal, judge
-from exdbsql.cluster.transport.link import Link
 from exdbsql.cluster.transport.tcp import TcpTransport
 from exdbsql.cluster.transport.wire import Frame, encode_frame
 from exdbsql.schema.errors import ClusterError, ProtocolError
@@ -307,26 +306,6 @@ def test_the_silence_of_a_peer_is_told_once_for_all_its_connections(caplog: pyte
             link.last_heard -= DEADLINE_S
         await until(lambda: not any(link.is_open for link in links))
         assert caplog.text.count("node 1 has been silent") == 1
-
-    play(scenario)
-
-
-def test_a_peer_that_has_announced_its_silence_is_not_given_up_before_its_next_word() -> None:
-    async def scenario(start: Callable[..., Awaitable[Owner]], ports: list[int]) -> None:
-        a, b = await start(0, keepAliveTime=20, keepAliveProbes=4), await start(1)
-        a.transport.connect_to(1, b.addr)
-        await until(lambda: a.transport.is_up(1) and b.transport.is_up(0))
-        links = a.transport._peers[1].links()
-        b.transport.send(0, [PING, 0, 60_000])
-        await until(lambda: any(link.silent_until for link in links))
-        for link in links:
-            link.data_received = lambda data: None  # type: ignore[method-assign]  # nothing more is heard
-        begun = asyncio.get_running_loop().time()
-        await until(lambda: all(link.last_heard > begun + 0.2 for link in links))
-        assert ("down", 1) not in a.told
-        for link in links:
-            Link.data_received(link, b"")
-        await until(lambda: ("down", 1) in a.told)
 
     play(scenario)
 
