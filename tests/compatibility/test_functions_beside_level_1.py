@@ -16,9 +16,9 @@ CORRECTED = Path(__file__).parent.parent / "differential" / "postgres_answers" /
 OLD, NEW = 0, 2
 UNDER_LEVEL_1 = """
 from exdbsql.engine.compat.rules import LEVEL_1_RULES
-from exdbsql.schema.base.overrides import overriding
-rules = overriding(LEVEL_1_RULES)
-rules.__enter__()
+from exdbsql.schema.base import overrides
+from contextvars import ContextVar
+overrides._active = ContextVar("overrides", default=LEVEL_1_RULES)
 """
 ANSWER_QUERIES = """
 import json, sys, exdbsql

@@ -55,6 +55,10 @@ LEVEL_2 = [
                 "(SELECT max(w.a))",
                 "'{}'::jsonb ? ANY (ARRAY['a'])",
                 "(jsonb_each('{}')).key",
+                "a::text REGEXP 'a'",
+                "a::text NOT RLIKE 'a'",
+                "pg_get_viewdef('v')",
+                "jsonb_populate_record(NULL::w, '{}')",
             ]
         )
     ),

@@ -134,8 +134,9 @@ def _call(bind: Bind, binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if name == "substring" and all(is_constant[1:]) and any(isinstance(arg, syntax.Null) for arg in node.args[1:]):
         return binder.call(node, name, [binder.bind(arg) for arg in node.args])
     if name == "overlaps" and is_constant == [True] * 4:
-        timestamp = syntax.TypeName(node.start, "timestamp", ("timestamp",), (), False)
-        node = replace(node, args=[syntax.Cast(node.start, node.args[0], timestamp), *node.args[1:]])
+        node = _with_typed_first_argument(node, "timestamp")
+    if name == "pg_get_viewdef" and is_constant[:1] == [True]:
+        node = _with_typed_first_argument(node, "bigint")
     bound = bind(binder, node)
     if (feature := _unknown_call(binder, replace(node, name=name), bound)) is not None:
         LEVEL_1.refuse(feature)
@@ -144,6 +145,11 @@ def _call(bind: Bind, binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if isinstance(bound, Call) and node.is_variadic and "_build_" in name:
         return replace(bound, template=bound.template.partition(" is None else ")[2].removesuffix(")"))
     return bound
+
+
+def _with_typed_first_argument(node: syntax.Call, name: str) -> syntax.Call:
+    cast = syntax.Cast(node.start, node.args[0], syntax.TypeName(node.start, name, (name,), (), False))
+    return replace(node, args=[cast, *node.args[1:]])
 
 
 def _unknown_call(binder: ExpressionBinder, node: syntax.Call, bound: Expr) -> str | None:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
-from exdbsql.engine.compat.level_1.old_spellings import in_current_spelling
+from exdbsql.engine.compat.level_1.old_spellings import complete_tree, in_current_spelling
 from exdbsql.engine.compat.level_1.query_check import is_nested_join, unknown_syntax
 from exdbsql.schema.base import identifiers
 from exdbsql.schema.base.overrides import overridable
@@ -45,7 +45,7 @@ def with_tokens(reader: Reader, tokens: list[Token]) -> Reader:
 @LEVEL_1.replaces(parse.read_whole)
 def _read_whole(current: AnyFunction, reader: Reader, read: Callable[[Reader], nodes.Node]) -> nodes.Node:
     reader = with_tokens(reader, in_current_spelling(tokens_of(reader)))
-    tree: nodes.Node = current(reader, read)
+    tree = complete_tree(current(reader, read))
     for feature in unknown_syntax(tree, reader):
         LEVEL_1.refuse(feature)
     if not accepts_nested_joins() and any(map(is_nested_join, walk(tree))):

@@ -1,11 +1,59 @@
-"""Rewrites the tokens of spellings that only the releases accepted. The new tokens keep the offsets of the old ones."""
+"""Translates the spellings that only the releases accepted, so that stored definitions with them still bind.
 
-from exdbsql.schema.base.tokens import Token
+The stored text stays as it is, because members compare its digest. `in_current_spelling` changes the tokens so that the
+current grammar reads them, and `complete_tree` gives the resulting nodes their meaning. Tokens keep their offsets.
+"""
+
+from dataclasses import fields, replace
+from typing import Any, Final
+
+from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.tree import walk
+
+_COALESCE: Final = "|`|"
+"""An operator that does not exist. It stands for ``??``, which would be two placeholders."""
+_AFTER_TARGETS: Final = (
+    "where",
+    "group",
+    "having",
+    "window",
+    "order",
+    "limit",
+    "offset",
+    "union",
+    "intersect",
+    "except",
+)
 
 
 def in_current_spelling(tokens: list[Token]) -> list[Token]:
     """The tokens in the current grammar."""
-    return _without_extra_keywords(tokens)
+    return _with_select_first(_with_array_suffixes(_with_coalescing_operators(_without_extra_keywords(tokens))))
+
+
+def complete_tree(tree: nodes.Node) -> nodes.Node:
+    """Replace the nodes that stand for an old spelling. The tree is modified."""
+    tree = _current_node(tree)
+    for node in walk(tree):
+        for field in fields(node):
+            value = getattr(node, field.name)
+            if isinstance(value, nodes.Node):
+                setattr(node, field.name, _current_node(value))
+            elif isinstance(value, list):
+                value[:] = map(_current_node, value)
+    return tree
+
+
+def _current_node(node: Any) -> Any:
+    match node:
+        case nodes.Operator() if node.op == _COALESCE:
+            return nodes.Call(node.start, "coalesce", [node.left, node.right], is_sql_form=True)
+        case nodes.Call(name="like", schema=None, args=[pattern, operand, *escape]) if len(escape) < 2:
+            return nodes.Like(node.start, "like", operand, pattern, next(iter(escape), None), False)
+        case nodes.TypeName() if node.text.endswith(">"):
+            return replace(node, text=node.text.rstrip("> ") + "[]")
+    return node
 
 
 def closing(tokens: list[Token], at: int) -> int:
@@ -29,3 +77,57 @@ def _without_extra_keywords(tokens: list[Token]) -> list[Token]:
         return is_outer and not tokens[at - 1].is_word("left", "right", "full")
 
     return [token for at, token in enumerate(tokens) if not is_extra(at, token)]
+
+
+def _with_coalescing_operators(tokens: list[Token]) -> list[Token]:
+    """``a ?? b`` is ``coalesce(a, b)``, with the precedence of ``||``."""
+    made: list[Token] = []
+    for token in tokens:
+        if made and _is_question_mark(made[-1]) and _is_question_mark(token):
+            made[-1] = Token(TokenKind.SYMBOL, _COALESCE, made[-1].start, token.end)
+        else:
+            made.append(token)
+    return made
+
+
+def _is_question_mark(token: Token) -> bool:
+    return token.value == "?" and token.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER)
+
+
+def _with_array_suffixes(tokens: list[Token]) -> list[Token]:
+    """The type ``ARRAY<t>`` is ``t ARRAY``."""
+    made: list[Token] = []
+    depth = 0
+    for token in tokens:
+        if token.is_symbol("<") and made and made[-1].is_word("array"):
+            made.pop()
+            depth += 1
+        elif depth and token.is_symbol(">", ">>"):
+            depth = max(depth - len(token.value), 0)
+            made += [] if depth else [token._replace(kind=TokenKind.WORD, value="array")]
+        else:
+            made.append(token)
+    return made
+
+
+def _with_select_first(tokens: list[Token]) -> list[Token]:
+    """A subquery may begin with FROM. Its select list follows the FROM clause, and ``*`` is the default."""
+    for at in range(1, len(tokens)):
+        if tokens[at].is_word("from") and tokens[at - 1].is_symbol("(") and not tokens[at - 2].is_word("trim"):
+            select = _next_of(tokens, at, ("select", *_AFTER_TARGETS))
+            if select < len(tokens) and tokens[select].is_word("select"):
+                end = _next_of(tokens, select, _AFTER_TARGETS)
+                moved = [*tokens[:at], *tokens[select:end], *tokens[at:select], *tokens[end:]]
+            else:
+                start = tokens[at].start
+                head = Token(TokenKind.WORD, "select", start, start), Token(TokenKind.SYMBOL, "*", start, start)
+                moved = [*tokens[:at], *head, *tokens[at:]]
+            return _with_select_first(moved)
+    return tokens
+
+
+def _next_of(tokens: list[Token], at: int, words: tuple[str, ...]) -> int:
+    """The index of the next of these keywords in the same parentheses, or else of their end."""
+    while at < len(tokens) and not (tokens[at].is_word(*words) or tokens[at].is_symbol(")")):
+        at = closing(tokens, at) + 1
+    return at

@@ -37,6 +37,8 @@ def unknown_syntax(tree: nodes.Node, reader: Reader) -> Iterator[str]:
             yield _FEATURES.get(unknown, "this syntax")
         if isinstance(node, nodes.Select) and keywords.get(node.start) == "table":
             yield "TABLE as a query"
+        if isinstance(node, nodes.Operator) and keywords.get(node.start) in ("regexp", "rlike", "not"):
+            yield "REGEXP"
         if (feature := _unknown_form(node)) is not None:
             yield feature
 

@@ -1,0 +1,60 @@
+"""Definitions with spellings that only the releases accepted open and keep their results."""
+
+import json
+
+import pytest
+import released
+
+import exdbsql
+
+QUERIES = [
+    "SELECT a ?? 1 + 2 AS x, b ?? 'p' || 'q' ?? 'r' AS y, a ?? 1 = 1 AS z FROM t",
+    "SELECT CAST(items AS ARRAY<text>) AS x, items::ARRAY<varchar(3)> AS y FROM t",
+    "SELECT * FROM (FROM t) x",
+    "SELECT * FROM (FROM t SELECT id WHERE id > 1) x",
+    "SELECT like('a%', b) AS x, like('a!%', b, '!') AS y FROM t",
+    "SELECT id FROM t ORDER BY id ASC DESC LIMIT 1",
+    "SELECT id BETWEEN 2 3 AS x, CASE WHEN true 1 END AS y FROM t",
+    "SELECT u.id FROM t OUTER JOIN t u ON u.id > t.id",
+]
+STATEMENTS = [
+    "CREATE TABLE t (id int PRIMARY KEY, a int, b text, items int[], g int GENERATED ALWAYS AS (a ?? id) STORED)",
+    "INSERT INTO t VALUES (1, NULL, 'ab', '{1}'), (2, 5, NULL, NULL)",
+    *(f"CREATE VIEW v{n} AS {query}" for n, query in enumerate(QUERIES)),
+]
+STORE = f"""
+import json
+connection = exdbsql.connect(sys.argv[1])
+connection.autocommit = True
+for statement in {STATEMENTS!r}:
+    connection.execute(statement)
+print(json.dumps([repr(connection.execute(f"SELECT * FROM v{{n}}").fetchall()) for n in range({len(QUERIES)})]))
+connection.close()
+"""
+
+
+def contents(connection):
+    return [repr(connection.execute(f"SELECT * FROM v{n}").fetchall()) for n in range(len(QUERIES))]
+
+
+@pytest.mark.parametrize("commit", [released.COMMIT, pytest.param(released.LEVEL_1_COMMIT, marks=pytest.mark.slow)])
+def test_stored_definitions(tmp_path, commit):
+    expected = json.loads(released.run(STORE, tmp_path, commit=commit))
+    with exdbsql.connect(str(tmp_path)) as connection:
+        connection.autocommit = True
+        assert contents(connection) == expected
+        with pytest.raises(exdbsql.NotSupportedError, match="view v2 reads it"):  # It has no * to expand.
+            connection.execute("ALTER TABLE t ADD extra integer")
+        connection.execute("CREATE OR REPLACE VIEW v2 AS SELECT * FROM t")
+        connection.execute("ALTER TABLE t ADD extra integer")
+        assert contents(connection) == expected
+        assert connection.execute("INSERT INTO t (id) VALUES (7) RETURNING g").fetchall() == [(7,)]
+
+
+@pytest.mark.parametrize("query", QUERIES)
+def test_new_definitions_are_refused(query):
+    with exdbsql.connect() as connection:
+        connection.autocommit = True
+        connection.execute("CREATE TABLE t (id int, a int, b text, items int[])")
+        with pytest.raises(exdbsql.ProgrammingError):
+            connection.execute(f"CREATE VIEW v AS {query}")
