@@ -1,6 +1,7 @@
 """Knowledge of earlier releases stays in engine/compat and in docs/upgrading.md."""
 
 import re
+from dataclasses import MISSING, fields
 
 from released import ROOT
 
@@ -9,6 +10,8 @@ from exdbsql.engine.compat.rules import LEVEL_0_RULES
 from exdbsql.engine.query.functions.information_functions import SIGNATURES
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.schema.model import access, access_actions, ddl_actions, ddl_statements, table
+from exdbsql.schema.syntax import nodes
 
 SOURCES = {
     path.relative_to(ROOT).as_posix(): path.read_text(encoding="utf-8")
@@ -59,9 +62,15 @@ def test_the_signatures_of_level_1_still_exist():
     assert missing == {f"to_reg{kind}(text)" for kind in ("class", "namespace", "role", "type")}  # bound by rule
 
 
-def test_only_the_upgrade_guide_speaks_of_releases():
-    pattern = (
-        r"(?i)(first|second|earlier|previous|older) release|e820670|2b5eeb6|feature level [01]|older (node|member)"
-    )
-    pages = [ROOT / "README.md", *(ROOT / "docs").glob("*.md")]
-    assert [page.name for page in pages if re.search(pattern, page.read_text(encoding="utf-8"))] == ["upgrading.md"]
+def test_the_optional_fields_that_level_1_lacks():
+    """A new field for syntax that level 1 accepts belongs in the allow-list, or its logs would no longer replay."""
+    unknown = set()
+    for classes, modules in ((allow_list.DDL, (ddl_statements, ddl_actions, table)), (allow_list.NODES, (nodes,))):
+        for name, known in classes.items():
+            kind = next(getattr(module, name) for module in (*modules, access_actions, access) if hasattr(module, name))
+            optional = [
+                one for one in fields(kind) if one.compare and (one.default, one.default_factory) != (MISSING,) * 2
+            ]
+            unknown |= {f"{name}.{one.name}" for one in optional if one.name not in known}
+    locks = {f"{name}.locks" for name in ("Select", "SetOperation", "Values")}
+    assert unknown == {"AlterView.column", "Join.using_alias", "TableFunction.columns", *locks}

@@ -34,15 +34,15 @@ def in_current_spelling(tokens: list[Token]) -> list[Token]:
 
 def complete_tree(tree: nodes.Node) -> nodes.Node:
     """Replace the nodes that stand for an old spelling. The tree is modified."""
-    tree = _current_node(tree)
-    for node in walk(tree):
+    root: nodes.Node = _current_node(tree)
+    for node in walk(root):
         for field in fields(node):
             value = getattr(node, field.name)
             if isinstance(value, nodes.Node):
                 setattr(node, field.name, _current_node(value))
             elif isinstance(value, list):
                 value[:] = map(_current_node, value)
-    return tree
+    return root
 
 
 def _current_node(node: Any) -> Any:
