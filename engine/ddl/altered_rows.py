@@ -68,8 +68,12 @@ class Action:
     rows_differ: bool
 
     def row_change(self, transaction: object = None) -> RowChange:
-        """The compiled function that converts and validates a row."""
-        return row_change(self.statement, self.before, self.old, self.made, self.new, transaction)
+        """The compiled function that converts and validates a row. Unchanged rows still satisfy the earlier checks."""
+        new = self.new
+        if isinstance(self.statement, AlterTable) and self.retyped_column is None and new.columns == self.old.columns:
+            earlier = set(self.old.checks)
+            new = replace(new, checks=tuple(check for check in new.checks if check not in earlier))
+        return row_change(self.statement, self.before, self.old, self.made, new, transaction)
 
     @property
     def retyped_column(self) -> str | None:

@@ -87,6 +87,19 @@ class PersistentMap(Mapping[K, V]):
             self.get(key, _ABSENT) == other.get(key, _ABSENT) for key in self.changed_keys(other)
         )
 
+    def copy(self) -> dict[K, V]:
+        """The entries as a new dict."""
+        return self._ordered().copy()
+
+    def __or__(self, other: Mapping[K, V]) -> dict[K, V]:
+        return {**self._ordered(), **other}
+
+    def __ror__(self, other: Mapping[K, V]) -> dict[K, V]:
+        return {**other, **self._ordered()}
+
+    def __reversed__(self) -> Iterator[K]:
+        return reversed(self._ordered())
+
     def __repr__(self) -> str:
         return f"PersistentMap({self._ordered()!r})"
 
@@ -120,7 +133,7 @@ class PersistentMap(Mapping[K, V]):
             return self
         if self._root is not None:
             return self._with_paths_copied(self._root, edits)
-        flat = self._ordered().copy()
+        flat = self.copy()
         for key, value in edits:
             if value is _ABSENT:
                 flat.pop(key, None)

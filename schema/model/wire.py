@@ -5,6 +5,7 @@ A type is encoded as its DDL text. A malformed list raises KeyError, TypeError, 
 """
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 from exdbsql.schema.model.table import (
@@ -191,7 +192,7 @@ def column_to_wire(column: Column) -> list[Any]:
 
 def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
     name, type_text, not_null, default, generated, identity, *collation = packed
-    base, domain = base_and_domain(parse_declared_type(_text(type_text), types))
+    base, domain = base_and_domain(parse_declared_type(_text(type_text), types) if types else _built_in(type_text))
     return Column(
         name=_text(name),
         type=base,
@@ -202,6 +203,11 @@ def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
         generated=_or_none(generated),
         identity=None if identity is None else Identity(identity),
     )
+
+
+@lru_cache(maxsize=256)
+def _built_in(text: str) -> SqlType:
+    return parse_type(_text(text))
 
 
 def _or_none(value: Any) -> str | None:

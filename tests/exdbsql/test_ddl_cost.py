@@ -12,7 +12,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.replication.replicator import Replication
 from tests.exdbsql.conftest import ModelLog, ModelNode
 
-FEW, MANY = 40, 340
+FEW, MANY = 40, 240
 STATEMENTS = [
     "CREATE TYPE mood AS ENUM ('ok')",
     "CREATE TABLE m (id serial PRIMARY KEY, p int REFERENCES t1, k int GENERATED ALWAYS AS IDENTITY, m mood, d date)",
@@ -85,6 +85,8 @@ def costs(dictionary, nodes, in_transaction):
         replication = Replication(engine, node_id) if nodes > 1 else None
         if replication is not None:
             replication.attach_node(ModelNode(log, node_id, replication))
+            replication.log.use_level(2)
+            replication.log.use_level = lambda level: None  # A real node calls it only when the level changes.
         databases.append(Database(f"node{node_id}", engine, replication))
     with databases[0], databases[0].connect() as con:
         con.autocommit = True

@@ -33,6 +33,12 @@ def test_a_missing_key_raises_key_error():
         PersistentMap(dict.fromkeys(range(100))).set(100, None)[101]
 
 
+def test_it_has_the_operations_of_a_read_only_dict():
+    made = PersistentMap({"a": 1, "b": 2})
+    assert (made | {"a": 3}, {"a": 3} | made, made.copy()) == ({"a": 3, "b": 2}, {"a": 1, "b": 2}, {"a": 1, "b": 2})
+    assert list(reversed(made)) == ["b", "a"]
+
+
 def test_it_can_be_pickled():
     made = PersistentMap({f"k{i}": i for i in range(100)}).without(["k3"])
     assert pickle.loads(pickle.dumps(made)) == made == {f"k{i}": i for i in range(100) if i != 3}
