@@ -14,7 +14,7 @@ from waiting import eventually
 
 from ..real_nodes import nodes
 
-SETTINGS = ("sequence_allocation = ordered", "row_locks = wait", "read_consistency = linearizable")
+SETTINGS = ("sequence_allocation = ordered", "row_locks = wait", "read_consistency = current")
 REQUESTS = (messages.ACQUIRE, messages.ACQUIRE_ALL, messages.DRAW, messages.GIVE_BACK)
 NAMES = (f"ordered_{number}" for number in itertools.count())
 
@@ -233,7 +233,7 @@ def test_the_end_of_a_sequence(cons):
         assert run(cons[1], f"SELECT last_value FROM {name}") == values[1:]
 
 
-def test_blocks_beside_ordered_values(cons, shared):
+def test_blocks_beside_ordered_values(cons):
     assert run(cons[0], "SELECT nextval('s')") == [1]
     run(cons[1], "RESET sequence_allocation")
     assert in_turn(cons * 2) == [2, 33, 3, 4, 34, 5]
@@ -255,6 +255,16 @@ def test_blocks_beside_ordered_values(cons, shared):
 def test_blocks_stay(cons, definition):
     everywhere(cons, f"CREATE {definition}")
     assert in_turn(cons[:2] * 2, "INSERT INTO kept DEFAULT VALUES RETURNING id") == [1, 33, 2, 34]
+
+
+def test_setval_and_restart_end_the_blocks_before_the_next_statement(cons):
+    everywhere(cons, "ALTER SEQUENCE s CACHE 50")
+    for start in range(1000, 11_000, 1000):
+        changer = cons[start // 1000 % 3]
+        run(changer, f"SELECT setval('s', {start}, false)" if start % 2000 else f"ALTER SEQUENCE s RESTART {start}")
+        assert in_turn(cons) == [start, start + 50, start + 100]
+    run(cons[0], "SELECT setval('s', 7, false)")
+    assert in_turn(cons, "SELECT last_value || ' ' || is_called FROM s") == ["7 false"] * 3
 
 
 def test_renaming_a_table_keeps_the_blocks(cons):
