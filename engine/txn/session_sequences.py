@@ -121,7 +121,7 @@ class SessionValues:
         given.former = {one: iter(values) for one, values in statement.items()}
         return given
 
-    def for_rehearsal(self, sequence_id: int, placeholders: Iterator[int]) -> "SessionValues":
+    def for_trial(self, sequence_id: int, placeholders: Iterator[int]) -> "SessionValues":
         """Return the state for a trial run of a short statement, in which nextval gives placeholders."""
         given = SessionValues()
         given.path, given.locker, given.settings = self.path, self.locker, self.settings
@@ -129,9 +129,9 @@ class SessionValues:
         given.former, given.statement = {sequence_id: placeholders}, {}
         return given
 
-    def after_rehearsal(self, rehearsal: "SessionValues", sequence_id: int) -> list[int]:
+    def after_trial(self, trial: "SessionValues", sequence_id: int) -> list[int]:
         """Make the real run reuse the UUIDs of the trial run. Return the placeholders that it took."""
-        taken = rehearsal.statement or {}
+        taken = trial.statement or {}
         if _UUIDS in taken:
             self.former[_UUIDS] = iter(taken[_UUIDS])
         return taken.get(sequence_id, [])

@@ -147,8 +147,8 @@ class SessionLocks(LockOwner):
         has_savepoints, mark = transaction.has_savepoints, transaction.savepoint()
         dictionary, may_refresh = self._engine.dictionary, alone or transaction.isolation == READ_COMMITTED
         notified, session = len(self.notifications.pending), transaction.given_values
-        if self.ordered is not None and self.ordered.rehearsed is not None and self.position == start:
-            self._rehearse(self.ordered, transaction, call, values, mark)
+        if self.ordered is not None and self.ordered.trial_sequence is not None and self.position == start:
+            self._run_trial(self.ordered, transaction, call, values, mark)
         for attempt in itertools.count(1):
             is_rerun = self.position > start
             needs, outcome = self._attempt(transaction, call, values, mark.length)
@@ -176,7 +176,7 @@ class SessionLocks(LockOwner):
         transaction.has_savepoints = has_savepoints
         return outcome
 
-    def _rehearse(
+    def _run_trial(
         self,
         ordered: OrderedSequences,
         transaction: Transaction,
@@ -185,16 +185,16 @@ class SessionLocks(LockOwner):
         mark: Savepoint,
     ) -> None:
         """Find the locks of a short change by a trial run, and request them together with its sequence values."""
-        sequence, session, ordered.rehearsed = ordered.rehearsed, transaction.given_values, None
+        sequence, session, ordered.trial_sequence = ordered.trial_sequence, transaction.given_values, None
         if sequence is None or (transaction.catalog is not None and sequence.id in transaction.catalog.own_sequences):
             return
-        rehearsal = transaction.given_values = session.for_rehearsal(sequence.id, placeholders(sequence))
+        trial = transaction.given_values = session.for_trial(sequence.id, placeholders(sequence))
         try:
             needs, outcome = self._attempt(transaction, call, values, mark.length)
         finally:
             transaction.given_values = session
         transaction.rollback_to(mark)
-        taken = session.after_rehearsal(rehearsal, sequence.id)
+        taken = session.after_trial(trial, sequence.id)
         if taken and not isinstance(outcome, Error):
             ordered.draw_with_locks(sequence, taken, self._wanted(needs.keys))
 

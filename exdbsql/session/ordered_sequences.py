@@ -54,11 +54,11 @@ class OrderedSequences:
     """The :class:`~exdbsql.engine.txn.session_sequences.OrderedSource` of one session.
 
     Attributes:
-        rehearsed: the sequence of the running statement, if a trial run should precede it.
+        trial_sequence: the sequence of the running statement, if a trial run should precede it.
     """
 
     def __init__(self, locks: LockOwner, database: SessionOwner) -> None:
-        self.rehearsed: Sequence | None = None
+        self.trial_sequence: Sequence | None = None
         self._locks, self._database, self._engine = locks, database, database.engine
         self._draws: dict[int, _Draw] = {}
         self._in_statement = self._is_node_local = False
@@ -80,7 +80,7 @@ class OrderedSequences:
             if planned is not None and planned.writes:
                 session.statement = {}  # a statement that runs again reuses its values
                 self._is_node_local = _is_node_local(planned)
-                self.rehearsed = self._only_sequence(planned) if rows is None else None
+                self.trial_sequence = self._only_sequence(planned) if rows is None else None
             result = function(*arguments)
             if self._draws:
                 self._give_back()
@@ -91,7 +91,7 @@ class OrderedSequences:
             raise
         finally:
             self._in_statement = self._is_node_local = False
-            self._expected, self.rehearsed, session.statement = 1, None, None
+            self._expected, self.trial_sequence, session.statement = 1, None, None
             self._draws.clear()
             session.former.clear()
 
