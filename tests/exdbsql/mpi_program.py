@@ -102,6 +102,16 @@ def everything() -> None:
         say("conflict")
     con.barrier()
 
+    # A commit is visible everywhere when it returns. MPI's own barrier does not pass through the log.
+    other.autocommit = True
+    other.execute("SET read_consistency = current")
+    for turn in range(4 * SIZE):
+        if turn % SIZE == RANK:
+            other.execute("UPDATE t SET words = ? WHERE id = 1", (str(turn),))
+        MPI.COMM_WORLD.Barrier()
+        assert other.execute("SELECT words FROM t WHERE id = 1").fetchall() == [(str(turn),)]
+        MPI.COMM_WORLD.Barrier()
+
     # DISTRIBUTED rows travel when they are told to.
     con.execute("INSERT INTO d VALUES (?, ?)", (RANK, RANK))
     con.commit()
