@@ -20,6 +20,7 @@ from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
+from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, TableKind
 
@@ -46,7 +47,7 @@ class SchemaOwner(Protocol):
     """The database state that a schema change updates."""
 
     dictionary: Dictionary
-    tables: dict[str, TableStore]
+    tables: PersistentMap[str, TableStore]
     in_force: Definitions | None
     after_schema_change: Callable[[Definitions], None]
     tables_by_id: dict[int, TableStore]
@@ -86,7 +87,7 @@ class SchemaChange:
     rebuilt_tables: dict[TableStore, tuple[TableStore, RowChange | None]] = field(default_factory=dict)
     sequences: dict[int, tuple[int, bool]] = field(default_factory=dict)
     ids: dict[int, int] = field(default_factory=dict)
-    tables: dict[str, TableStore] = field(default_factory=dict)
+    tables: PersistentMap[str, TableStore] = field(default_factory=PersistentMap)
     links: ForeignKeyGraph = NO_LINKS
     dropped: set[TableStore] = field(default_factory=set)
     added: set[TableStore] = field(default_factory=set)
@@ -101,10 +102,7 @@ class SchemaChange:
         before = {store for store, _ in replaced if store is not None}
         after = {table.name: self.stores[table.id] for _, table in replaced if table is not None}
         self.dropped, self.added = before.difference(after.values()), set(after.values()) - before
-        self.tables = {**database.tables, **after}
-        for store in before:
-            if store.name not in after:
-                del self.tables[store.name]
+        self.tables = database.tables.edited(after.items(), [store.name for store in before if store.name not in after])
         links = NO_LINKS if afresh else database.links
         self.links = relinked(links, self.made, replaced, lambda table: self.stores[table.id], self.indexes)
 

@@ -7,7 +7,7 @@ Both tables of a foreign key must be of the same kind. A node that deletes a rep
 row on another node references it.
 """
 
-from bisect import insort
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from operator import attrgetter, itemgetter
@@ -19,6 +19,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import about, altered_table_conflict
 from exdbsql.engine.txn.reads import Reads
+from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.errors import ConflictError, IntegrityError, InternalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ForeignKey, Table
@@ -29,6 +30,8 @@ Value = Any
 
 _ROWS_PER_RANGE: Final = 30
 """A table scan reads about this many rows in the time of one index range."""
+
+_CHILD_NAME: Final = attrgetter("child_name")
 
 _NEWEST: Final = Reads()
 """Reads the newest committed rows, for callers that hold the commit lock."""
@@ -247,9 +250,13 @@ def relinked(
     stale, children = _affected(links, dictionary, replaced, store_of, known)
     if not stale and not children:
         return links
-    outgoing, incoming = dict(links.outgoing), dict(links.incoming)
-    gone = {reference for store in stale for reference in outgoing.pop(store, ())}
-    listed = {parent: [one for one in incoming[parent] if one not in gone] for parent in {one.parent for one in gone}}
+    outgoing: dict[TableStore, tuple[Reference, ...]] = dict.fromkeys(stale, ())
+    incoming: dict[TableStore, tuple[Reference, ...]] = {}
+    for store in stale:
+        for old in links.outgoing[store]:
+            listed = incoming.get(old.parent) or links.incoming[old.parent]
+            at = listed.index(old, bisect_left(listed, old.child_name, key=_CHILD_NAME))
+            incoming[old.parent] = listed[:at] + listed[at + 1 :]
     for table in children.values():
         child = store_of(table)
         for key in table.foreign_keys:
@@ -257,15 +264,18 @@ def relinked(
             parent = store_of(parent_table)
             made = _reference(key, table, child, parent_table, parent, known)
             outgoing[child] = (*outgoing.get(child, ()), made)
-            if parent not in listed:
-                listed[parent] = list(incoming.get(parent, ()))
-            insort(listed[parent], made, key=attrgetter("child_name"))
-    for parent, references in listed.items():
-        if references:
-            incoming[parent] = tuple(references)
-        else:
-            del incoming[parent]
-    return ForeignKeyGraph(outgoing, incoming)
+            listed = incoming[parent] if parent in incoming else links.incoming.get(parent, ())
+            at = bisect_right(listed, table.name, key=_CHILD_NAME)
+            incoming[parent] = listed[:at] + (made,) + listed[at:]  # noqa: RUF005  # unpacking would copy twice
+    return ForeignKeyGraph(_edited(links.outgoing, outgoing), _edited(links.incoming, incoming))
+
+
+def _edited(
+    before: Mapping[TableStore, tuple[Reference, ...]], changed: dict[TableStore, tuple[Reference, ...]]
+) -> Mapping[TableStore, tuple[Reference, ...]]:
+    persistent = before if isinstance(before, PersistentMap) else PersistentMap(before)
+    emptied = [store for store, references in changed.items() if not references]
+    return persistent.edited([item for item in changed.items() if item[1]], emptied)
 
 
 def _affected(

@@ -34,6 +34,7 @@ from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.overrides import Overrides
+from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -83,7 +84,7 @@ class EngineState:
 
     def __init__(self, dictionary: Dictionary, node_id: int, memory_limit: int | None, debug: bool) -> None:
         self.dictionary = Dictionary(next_table_id=dictionary.next_table_id)
-        self.tables: dict[str, TableStore] = {}
+        self.tables: PersistentMap[str, TableStore] = PersistentMap()
         self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)
         self.tables_by_id: dict[int, TableStore] = {}
         self.name = ""
