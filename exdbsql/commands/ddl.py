@@ -68,8 +68,8 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
             authorize_ddl(session.dictionary, ddl.statement)  # before any row is read, locked or logged
     database.require_quorum()
     is_alone = session.block.autocommitting
-    if is_alone:  # the statement must see the definitions that other nodes have committed
-        database.catch_up()
+    if is_alone and session.settings.get("read_consistency") == "local":
+        database.catch_up()  # the statement must see the definitions that other nodes have committed
     if session.coordination.waits:
         session.lock_tables(*_locks_of(session, ddl.statement))
     work = partial(_execute_alone, database, ddl) if is_alone else partial(_execute_in_block, ddl)

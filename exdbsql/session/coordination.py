@@ -14,7 +14,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.features import TABLE_LOCKS
+from exdbsql.cluster.features import LEVEL_2_DDL, TABLE_LOCKS
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.locks.table import ALL, LockRequest, Space
 from exdbsql.cluster.threads.request_queue import Call
@@ -186,6 +186,9 @@ class SessionCoordination(SessionLocks):
             began, stores = monotonic(), [*filter(None, map(self._engine.tables_by_id.get, tables))]
             if not self._lock_tables(stores, modes.COMMIT_DDL, True):
                 raise self.locked(f"table {' or '.join(store.name for store in stores)}", stores[0].name, began)
+        if self.database.supports_level(LEVEL_2_DDL):
+            return
+        # An entry with DDL as text fails after any other DDL, so one lock orders all such commits.
         while not self.acquire(modes.CATALOG, [0], modes.EXCLUSIVE if self.waits else modes.COMMIT):
             continue  # the holder is committing, so the wait needs no bound
 

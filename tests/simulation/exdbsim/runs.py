@@ -19,6 +19,7 @@ from exdbsim.explorer import Wanderings
 from exdbsim.lock_world import LockWorld
 from exdbsim.long_snapshots import Cramped, Paced
 from exdbsim.machine import Machine, Model
+from exdbsim.migration_machine import MigrationMachine
 from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.sequence_world import SequenceWorld
@@ -50,6 +51,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "engine": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine),
     "roles": lambda seed, trace: World(seed, trace=trace, machine=RoleMachine),
     "definition": lambda seed, trace: World(seed, trace=trace, machine=DefinitionMachine),
+    "migration": lambda seed, trace: World(seed, trace=trace, machine=MigrationMachine),
     "exchange": lambda seed, trace: ExchangeWorld(seed, trace=trace),
     "durable": lambda seed, trace: DurableExchanges(seed, trace=trace),
     "staged": lambda seed, trace: StagedExchanges(seed, trace=trace),

@@ -1,0 +1,33 @@
+"""R14: resolved DDL beside writes and other DDL, under crashes, partitions and changes of leader."""
+
+import pytest
+
+from exdbsim.migration_machine import CheckMachine, MigrationMachine, ReferenceMachine
+from exdbsim.runs import first_failure, run_seed
+from exdbsql.schema.model.delta import apply_delta
+
+
+@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 40), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_constraints_and_values_survive_concurrent_migrations(seeds):
+    for seed in seeds:
+        for machine in (MigrationMachine, ReferenceMachine if seed % 2 else CheckMachine):
+            run_seed(seed, machine=machine, disks=seed % 2 == 1)
+
+
+def _without_ids(dictionary, delta):
+    return apply_delta(dictionary, delta)._replace(ids={})
+
+
+@pytest.mark.parametrize(
+    ("rule", "broken", "machine", "says"),
+    [
+        ("ddl_commits._check_validated_tables", lambda *arguments: None, CheckMachine, "a CHECK is violated"),
+        ("resolution.copy_of", lambda chains: {}, CheckMachine, "a CHECK is violated"),
+        ("ddl_commits.check_references", lambda *arguments: None, ReferenceMachine, "a foreign key is violated"),
+        ("schema_change.apply_delta", _without_ids, MigrationMachine, "a new table conflicted"),
+    ],
+    ids=["rows before the entry", "rows before the commit", "foreign keys", "ids"],
+)
+def test_a_broken_rule_is_found(monkeypatch, rule, broken, machine, says):
+    monkeypatch.setattr(f"exdbsql.engine.ddl.{rule}", broken)
+    assert first_failure(range(30), lambda replica: None, machine, says=says) is not None
