@@ -266,7 +266,7 @@ def relinked(
             outgoing[child] = (*outgoing.get(child, ()), made)
             listed = incoming[parent] if parent in incoming else links.incoming.get(parent, ())
             at = bisect_right(listed, table.name, key=_CHILD_NAME)
-            incoming[parent] = listed[:at] + (made,) + listed[at:]  # noqa: RUF005  # unpacking would copy twice
+            incoming[parent] = listed[:at] + (made,) + listed[at:]  # unpacking would copy twice
     return ForeignKeyGraph(_edited(links.outgoing, outgoing), _edited(links.incoming, incoming))
 
 

@@ -5,6 +5,7 @@
 without network access.
 """
 
+from contextlib import closing
 from functools import partial
 from time import monotonic
 from typing import Final, Self
@@ -29,7 +30,7 @@ from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.base.overrides import Overrides, active_overrides
-from exdbsql.schema.errors import ConflictError, IntegrityError, InterfaceError
+from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -275,18 +276,9 @@ class Database:
             IntegrityError: existing rows violate a new unique index.
             Error: a cluster error, as for a commit.
         """
-        self.catch_up()
-        while True:
-            transaction = self.engine.begin()
-            try:
-                transaction.execute_ddl(ddl.statement, ddl.text)
-                self.commit(transaction)
-                return
-            except ConflictError:
-                if self.engine.head[0] == transaction.snapshot:
-                    raise
-            finally:
-                transaction.end()
+        with closing(self.open_session()) as session:
+            session.autocommit = True
+            session.run(ddl.text)
 
     def rehearse(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit (R15)."""

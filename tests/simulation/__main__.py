@@ -5,7 +5,8 @@ python -m tests.simulation FIRST LAST     run these seeds; those that fail are t
 python -m tests.simulation soak [FIRST]   run seeds until stopped (from a random one), and say so now and then
 
 The word "engine" at the end takes the real engine as the state machine, "definition" the real engine while its tables are
-altered and refer to each other; "exchange" plays scatter and gather, "durable" the same between nodes with real folders; "disks" has
+altered and refer to each other, "migration" while they are converted and constrained;
+"exchange" plays scatter and gather, "durable" the same between nodes with real folders; "disks" has
 durable nodes only, which often die together; "scopes" random schedules of small clusters that change their members; "engine-disks" is the engine on
 durable nodes, "reads" has read marks, "leases" and "wildclocks" current reads, "regrets" changes of ranks that are taken back, "cramped" and "paced" long snapshots. Soaking takes a
 hundredth of each between the plain ones. After "exchange" or "durable" a rule can be named that is to be broken, e.g.
@@ -21,6 +22,7 @@ from pathlib import Path
 from random import SystemRandom
 
 sys.path.insert(0, str(Path(__file__).parent))
+sys.path.append(str(Path(__file__).parent.parent))
 
 from exdbsim.runs import BROKEN, KINDS, SeedFailure, run_kind
 

@@ -28,6 +28,7 @@ def _without_ids(dictionary, delta):
     ],
     ids=["rows before the entry", "rows before the commit", "foreign keys", "ids"],
 )
+@pytest.mark.slow
 def test_a_broken_rule_is_found(monkeypatch, rule, broken, machine, says):
     monkeypatch.setattr(f"exdbsql.engine.ddl.{rule}", broken)
     assert first_failure(range(30), lambda replica: None, machine, says=says) is not None

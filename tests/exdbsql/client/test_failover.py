@@ -391,7 +391,8 @@ def test_what_became_of_a_statement_of_its_own_is_known_once_its_node_has_starte
         eventually(lambda: con.transaction_status(lost["INSERT"]) == "void")
         for kind, (_, became) in STATEMENTS.items():
             assert con.transaction_status(lost[kind]) == became, kind
-            assert con.transaction_status(arrived[kind]) == ("committed" if became == "void" else "unknown"), kind
+            is_logged = became == "void" or kind == "DDL"
+            assert con.transaction_status(arrived[kind]) == ("committed" if is_logged else "unknown"), kind
 
 
 def test_statements_of_their_own_change_tables_of_all_kinds(two: Two) -> None:
