@@ -11,6 +11,7 @@ from typing import Protocol
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.persistent_map import PersistentMap
 
 
 class Publisher(Protocol):
@@ -19,7 +20,7 @@ class Publisher(Protocol):
     head: tuple[int, int]
     unpruned: dict[TableStore, None]
     memory_used: int
-    tables: dict[str, TableStore]
+    tables: PersistentMap[str, TableStore]
 
 
 def finish_publication(

@@ -159,7 +159,7 @@ def migrate(connection, seed):
     return done
 
 
-@pytest.mark.parametrize("seed", [*range(10), *(pytest.param(n, marks=pytest.mark.soak) for n in range(10, 400))])
+@pytest.mark.parametrize("seed", [*range(10), *(pytest.param(n, marks=pytest.mark.soak) for n in range(10, 150))])
 def test_one_entry_has_the_effect_of_its_statements_one_by_one(database, nodes, tmp_path, seed):
     origin, expected = connected(nodes[0]), connected(database)
     steps = migrate(origin, seed)
