@@ -85,7 +85,7 @@ def with_key_last(statement: DdlStatement, before: Dictionary) -> DdlStatement:
             actions += [replace(action, constraints=()), *action.constraints]
         else:
             actions.append(action)
-    return replace(statement, actions=tuple(actions))
+    return statement if tuple(actions) == statement.actions else replace(statement, actions=tuple(actions))
 
 
 def adding_value(transaction: "Transaction", catalog: "PrivateCatalog", table: Table, position: int) -> RowChange:

@@ -131,7 +131,7 @@ def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[in
     named = named_locks(before, statement)
     if session.coordination.meets_locks:
         with suppress(Error, RecursionError):
-            made = before.with_ddl(statement)
+            made = before.preview(statement)
             return ({} if is_concurrent(statement) else implied_locks(before, made)) | named, name_locks(before, made)
     return named, {}
 

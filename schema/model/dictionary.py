@@ -16,6 +16,7 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.overrides import active_overrides
 from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap, persistent
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, without_prefixes
 from exdbsql.schema.changes.apply import apply_ddl
@@ -113,6 +114,7 @@ class Dictionary:
     _structure: Lookup = field(default=Lookup(structural_terms), compare=False, repr=False)
     _references: Lookup = field(default=Lookup(textual_terms), compare=False, repr=False)
     _current: set[str] = field(default_factory=set, init=False, compare=False, repr=False)
+    _preview: "tuple[DdlStatement, Dictionary] | None" = field(default=None, init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         for part in _MAPS:
@@ -158,7 +160,18 @@ class Dictionary:
 
         Raises ProgrammingError: 42P07, 42P01, 42704, 42701, 42703, 42710, 42P16, 54011, 2BP01.
         """
+        preview = self._preview
+        if preview is not None and preview[0] is stmt and active_overrides() is None:
+            object.__setattr__(self, "_preview", None)  # Otherwise each dictionary would keep all later ones in memory.
+            return preview[1]
         return apply_ddl(self.indexed(), stmt).indexed()
+
+    def preview(self, stmt: DdlStatement) -> "Dictionary":
+        """Like `with_ddl`, for a statement that is about to run. Its `with_ddl` then reuses the result."""
+        made = self.with_ddl(stmt)
+        if made is not self and active_overrides() is None:
+            object.__setattr__(self, "_preview", (stmt, made))
+        return made
 
     def with_all(self, statements: Iterable[DdlStatement]) -> "Dictionary":
         """The dictionary after all `statements`. If one fails, none takes effect."""

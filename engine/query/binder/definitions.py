@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import lru_cache
 from itertools import product
 from typing import Final
 
@@ -18,7 +19,7 @@ from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, table_source
-from exdbsql.schema.base.overrides import Overrides, bind_stored, fallbacks, overriding
+from exdbsql.schema.base.overrides import Overrides, active_overrides, bind_stored, fallbacks, overriding
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded_column
@@ -32,6 +33,7 @@ from exdbsql.schema.values.session_zone import in_utc
 
 ROW_REL = 1
 """The number of the relation that is the row."""
+_CACHED_LENGTH: Final = 500
 
 IMMUTABLE_PLACES: Final = {
     "GENERATED": "generation expression is not immutable",
@@ -62,7 +64,7 @@ def new_expression(
         place: what the expression is, for messages.
         nullable: take any column for nullable: the row has not passed its checks yet.
     """
-    parsed = parse_statement(f"SELECT {text}")
+    parsed = _parsed(text, active_overrides()) if len(text) < _CACHED_LENGTH else parse_statement(f"SELECT {text}")
     context = StatementContext.of(parsed, dictionary, ())
     node = selected(parsed)
     scope = Scope(context)
@@ -76,6 +78,12 @@ def new_expression(
     if place == "an index expression" and value.type is not None and (value.type.element or value.type).is_record:
         raise context.error(node, "an index column cannot have the pseudo-type record", INVALID_TABLE_DEFINITION)
     return context, node, collate_definition(value, table, rel)
+
+
+@lru_cache(maxsize=256)
+def _parsed(text: str, overrides: Overrides | None) -> ParsedStatement:
+    """One DDL statement binds an expression several times. The binder does not change a tree."""
+    return parse_statement(f"SELECT {text}")
 
 
 def selected(parsed: ParsedStatement) -> syntax.Expression:
