@@ -75,3 +75,11 @@ def test_the_optional_fields_that_level_1_lacks():
             unknown |= {f"{name}.{one.name}" for one in optional if one.name not in known}
     locks = {f"{name}.locks" for name in ("Select", "SetOperation", "Values")}
     assert unknown == {"AlterView.column", "Join.using_alias", "TableFunction.columns", *locks}
+
+
+def test_only_the_upgrade_guide_speaks_of_releases():
+    pattern = (
+        r"(?i)(first|second|earlier|previous|older) release|e820670|2b5eeb6|feature level [01]|older (node|member)"
+    )
+    pages = [ROOT / "README.md", *(ROOT / "docs").glob("*.md")]
+    assert [page.name for page in pages if re.search(pattern, page.read_text(encoding="utf-8"))] == ["upgrading.md"]

@@ -162,8 +162,9 @@ def test_downgrade_after_the_activation_is_refused_and_loses_nothing(tmp_path, s
     with released.running(tmp_path, SCHEMA, is_disk=stored != "nothing", upgraded=NODES) as cluster:
         query(cluster, 0, "CREATE TABLE branch (id integer) WITH (fillfactor = 90)")
         query(cluster, 0, "INSERT INTO branch VALUES (1)")
-        if stored == "checkpoint":
-            query(cluster, 0, "CHECKPOINT")
+        if stored == "checkpoint":  # the receiver of a large exchange writes one when it stops
+            query(cluster, 1, "INSERT INTO reading SELECT 1, g, 0 FROM generate_series(1, 5000) g")
+            query(cluster, 1, "SCATTER reading TO 0")
         assert cluster.terminate(0) == 0
         cluster.upgraded -= {0}
         assert cluster.start(0).wait(30) != 0
