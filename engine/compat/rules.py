@@ -16,11 +16,15 @@ from exdbsql.engine.compat.level_1 import (
     patterns,
     texts,
 )
+from exdbsql.engine.compat.level_1.old_spellings import is_nested_join
 from exdbsql.engine.ddl.alterations import check_expressions, check_using, single_steps
 from exdbsql.schema.base.overrides import overriding, register_fallback
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.ddl_statements import CreateView, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.queries import parse_stored_query
+from exdbsql.schema.syntax.tree import walk
 
 MODULES: Final = (
     binding,
@@ -63,7 +67,14 @@ def level_2_feature(text: str, before: Dictionary) -> str | None:
                 return None  # It may become valid before its place in the log.
             raise
         return feature or "this form of the statement"
-    return None
+    return "a nested JOIN without parentheses" if _has_nested_join(parse_ddl(text, before.types)[0]) else None
+
+
+def _has_nested_join(statement: DdlStatement) -> bool:
+    """Level 1 accepts such a view, but its nodes would read it without one of its tables."""
+    return isinstance(statement, CreateView) and any(
+        map(is_nested_join, walk(parse_stored_query(statement.view.query)))
+    )
 
 
 def _try(text: str, before: Dictionary) -> None:

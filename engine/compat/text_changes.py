@@ -73,7 +73,8 @@ class _Run:
 
     def step(self, statement: DdlStatement, made: Dictionary) -> None:
         before, stores = self.change.made, self.change.stores
-        check_expressions(before, made)
+        if self.in_log:  # A standalone database logged only the statements that it had accepted.
+            check_expressions(before, made)
         ids = {table.id for pair in changed_tables(before, made) for table in pair if table is not None}
         if isinstance(statement, AlterTable) and statement.name in before.tables:
             ids.add(before.tables[statement.name].id)

@@ -129,6 +129,7 @@ def iana_names() -> dict[str, str]:
     return {name.lower(): name for name in available_timezones() - {"localtime"}}
 
 
+@overridable
 @lru_cache(maxsize=256)
 def find_zone(name: str) -> tzinfo | None:
     """The zone of an abbreviation, an IANA name or a POSIX offset (``UTC+3``, where west is positive); else None."""

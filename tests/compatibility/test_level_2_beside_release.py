@@ -8,7 +8,9 @@ import released
 
 import exdbsql
 from exdbsql.cluster.replica.agreements import Agreements
+from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.compat.rules import level_2_feature
+from exdbsql.engine.database import Database
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
@@ -29,6 +31,7 @@ LEVEL_1 = [
     "CREATE TABLE o1 (id int REFERENCES t, c text, d text DEFAULT lower('X')) /* feature level 2 */",
     "ALTER TABLE o1 ADD n int, ALTER c TYPE varchar(9) USING upper(c)",
     "CREATE VIEW old_rows AS SELECT json_agg(w) AS a, count(t) AS b, row_to_json(ROW(1)) AS c FROM w LEFT JOIN t ON true",
+    "CREATE VIEW old_values AS SELECT (a, a) IN (VALUES (1, 2)) FROM w",
     "CREATE VIEW old_calls AS SELECT id, make_interval(days => a) FROM jsonb_populate_record(NULL::t, '{}')",
 ]
 LOGGED_BY_THE_RELEASE = [
@@ -58,7 +61,11 @@ LEVEL_2 = [
                 "a::text REGEXP 'a'",
                 "a::text NOT RLIKE 'a'",
                 "pg_get_viewdef('v')",
-                "jsonb_populate_record(NULL::w, '{}')",
+                "pg_table_size('t')",
+                "(SELECT count(*) FROM pg_settings)",
+                "a::numeric(2, -2)",
+                "json_object('{a,b}')",
+                "jsonb_populate_record(NULL::widened, '{}')",
             ]
         )
     ),
@@ -106,6 +113,15 @@ def test_a_future_function_needs_the_level_without_a_gate(monkeypatch):
     monkeypatch.setitem(REGISTRY.functions, "md5", [replace(length, name="md5", args=(TEXT, TEXT))])
     for call, feature in (("future('a')", "future()"), ("md5('a', 'b')", "md5(text, text)")):
         assert level_2_feature(f"CREATE VIEW v AS SELECT {call}", Dictionary()) == f"the function {feature}"
+
+
+def test_a_nested_join_is_applied_but_not_proposed():
+    dictionary = Dictionary().with_all(parse_ddl("CREATE TABLE t (a int)"))
+    text = "CREATE VIEW v AS SELECT {}.a FROM t a JOIN t b JOIN t c ON true ON true"
+    assert "nested JOIN" in level_2_feature(text.format("a"), dictionary)
+    database = Database(dictionary)
+    assert text_ddl.apply_statement(database, 1, "ddl1", text_ddl.marked(text.format("c"))).sqlstate == "42P01"
+    assert text_ddl.apply_statement(database, 2, "ddl1", text_ddl.marked(text.format("a"))) is None
 
 
 def test_an_invalid_statement_gets_its_own_error():

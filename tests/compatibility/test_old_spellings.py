@@ -58,3 +58,13 @@ def test_new_definitions_are_refused(query):
         connection.execute("CREATE TABLE t (id int, a int, b text, items int[])")
         with pytest.raises(exdbsql.ProgrammingError):
             connection.execute(f"CREATE VIEW v AS {query}")
+
+
+@pytest.mark.slow
+def test_a_view_that_binds_in_no_version_does_not_keep_a_database_from_opening(tmp_path):
+    program = "c = exdbsql.connect(sys.argv[1]); c.execute(sys.argv[2]); c.execute(sys.argv[3]); c.commit(); c.close()"
+    view = "CREATE VIEW v AS SELECT make_interval(days => 1, days => 2)"
+    released.run(program, tmp_path, view, "CREATE TABLE t AS SELECT 1 AS a", commit=released.LEVEL_1_COMMIT)
+    with exdbsql.connect(str(tmp_path)) as connection:
+        assert connection.execute("TABLE t").fetchall() == [(1,)]
+        connection.execute("DROP VIEW v")

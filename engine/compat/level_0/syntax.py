@@ -32,11 +32,6 @@ def _read_tight_operand(_: AnyFunction, reader: Reader) -> nodes.Expression:
     return operators.read_expression(reader, operators.SIGN)
 
 
-@LEVEL_0.replaces(grammar.accepts_nested_joins)
-def _accepts_nested_joins(_: AnyFunction) -> bool:
-    return True
-
-
 @LEVEL_0.replaces(parse.read_whole)
 def _read_whole(current: AnyFunction, reader: Reader, read: Callable[[Reader], nodes.Node]) -> nodes.Node:
     for at, key in enumerate(reader.keys):

@@ -40,6 +40,11 @@ from exdbsql.schema.types.sql_types import BYTEA, INTERVAL, NUMERIC, TIME, SqlTy
 Bind = Callable[[ExpressionBinder, Any], Expr]
 
 _ROWS: Final = "a row as a value"
+_TAKE_AN_OID: Final = (
+    "pg_get_viewdef",
+    *(f"pg_{of}_size" for of in ("relation", "table", "total_relation", "database")),
+)
+"""A string constant is a number for these functions, and not a name."""
 _KEYWORD_COLUMNS: Final = {
     "current_timestamp": "now",
     "current_catalog": "current_database",
@@ -135,8 +140,10 @@ def _call(bind: Bind, binder: ExpressionBinder, node: syntax.Call) -> Expr:
         return binder.call(node, name, [binder.bind(arg) for arg in node.args])
     if name == "overlaps" and is_constant == [True] * 4:
         node = _with_typed_first_argument(node, "timestamp")
-    if name == "pg_get_viewdef" and is_constant[:1] == [True]:
+    if name in _TAKE_AN_OID and is_constant[:1] == [True]:
         node = _with_typed_first_argument(node, "bigint")
+    if name == "position" and node.schema is not None:
+        node = replace(node, args=node.args[::-1])
     bound = bind(binder, node)
     if (feature := _unknown_call(binder, replace(node, name=name), bound)) is not None:
         LEVEL_1.refuse(feature)
@@ -256,6 +263,12 @@ def _system_relation(current: AnyFunction, binder: FromBinder, node: syntax.Tabl
     if plan is not None and name not in dictionary.tables and name not in dictionary.sequences:
         LEVEL_1.refuse("a view of the system catalogs")
     return plan
+
+
+@LEVEL_1.replaces(FromBinder.function_view)
+def _function_view(current: AnyFunction, *arguments: Any) -> None:
+    if current(*arguments) is not None:
+        LEVEL_1.refuse("a view of the system catalogs")
 
 
 @LEVEL_1.replaces(CommonTables.in_order)

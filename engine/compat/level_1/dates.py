@@ -121,7 +121,7 @@ class _StandardTime(tzinfo):
         return None
 
 
-@LEVEL_1.replaces(time_zones.named_zone)
-def _named_zone(current: AnyFunction, name: str) -> tzinfo:
-    zone: tzinfo = current(name)
+@LEVEL_1.replaces(time_zones.find_zone)
+def _find_zone(current: AnyFunction, name: str) -> tzinfo | None:
+    zone: tzinfo | None = current(name)
     return _StandardTime(zone) if isinstance(zone, time_zones.StandardTime) else zone

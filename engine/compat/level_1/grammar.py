@@ -5,14 +5,12 @@ from typing import Final
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.engine.compat.level_1.old_spellings import complete_tree, in_current_spelling
-from exdbsql.engine.compat.level_1.query_check import is_nested_join, unknown_syntax
+from exdbsql.engine.compat.level_1.query_check import unknown_syntax
 from exdbsql.schema.base import identifiers
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.syntax import nodes, parse
 from exdbsql.schema.syntax.queries import read_statement
 from exdbsql.schema.syntax.reader import END, Reader
-from exdbsql.schema.syntax.tree import walk
 
 _AFTER_AS: Final = ("(", "materialized", "not")
 
@@ -48,18 +46,10 @@ def _read_whole(current: AnyFunction, reader: Reader, read: Callable[[Reader], n
     tree = complete_tree(current(reader, read))
     for feature in unknown_syntax(tree, reader):
         LEVEL_1.refuse(feature)
-    if not accepts_nested_joins() and any(map(is_nested_join, walk(tree))):
-        LEVEL_1.refuse("a nested JOIN without parentheses")
     if read is not read_statement:
         for feature in _unknown_in_definitions(reader):
             LEVEL_1.refuse(feature)
     return tree
-
-
-@overridable
-def accepts_nested_joins() -> bool:
-    """Whether a join may follow a join before its condition. Only level 0 accepted that."""
-    return False
 
 
 def _unknown_in_definitions(reader: Reader) -> Iterator[str]:

@@ -47,13 +47,19 @@ def _unknown_form(node: nodes.Node) -> str | None:
     match node:
         case nodes.Join(alias=nodes.Alias()):
             return "an alias for a join"
-        case nodes.InQuery(query=nodes.Values()):
+        case nodes.InQuery(query=nodes.Values()) if not isinstance(node.operand, nodes.Row):
             return "IN (VALUES ...)"
+        case nodes.Field(name=None):
+            return "(...).*"
+        case nodes.TypeName() if "-" in node.text and node.parts[-1] in ("numeric", "decimal", "dec"):
+            return "a cast with a negative scale"
+        case nodes.Call(name="json_object", schema=None, args=[_]):
+            return "json_object with one argument"
         case nodes.Quantified() if not _is_known_quantifier(node):
             return f"this use of {node.op} with ANY or ALL"
         case nodes.Call() if node.name != "make_interval" and any(type(a) is nodes.NamedArgument for a in node.args):
             return "a named argument"
-        case nodes.Row() if any(_is_star(field) for field in node.fields):
+        case nodes.Row() if any(isinstance(field, nodes.Star) for field in node.fields):
             return "a star in a row constructor"
         case nodes.Select() if _has_row_as_key(node):
             return "a row in GROUP BY"
@@ -72,10 +78,6 @@ def _is_known_quantifier(node: nodes.Quantified) -> bool:
     if isinstance(node.left, nodes.Row) and isinstance(node.right, nodes.Query):
         return (node.op, node.is_all) in (("=", False), ("<>", True))
     return node.op in _COMPARISONS or node.op in _MATCHES
-
-
-def _is_star(node: nodes.Expression) -> bool:
-    return isinstance(node, nodes.Star) or (isinstance(node, nodes.Field) and node.name is None)
 
 
 def _has_row_as_key(node: nodes.Select) -> bool:
@@ -97,10 +99,3 @@ def _has_unknown_recursion(table: nodes.CommonTable) -> bool:
     if not isinstance(query, nodes.SetOperation) or table.name not in free_names(query):
         return False
     return query.with_ is not None or (isinstance(query.right, nodes.Select) and bool(query.right.group))
-
-
-def is_nested_join(node: nodes.Node) -> bool:
-    """Whether the right side of a join is a join without parentheses, unless the order makes no difference."""
-    if not isinstance(node, nodes.Join) or not isinstance(inner := node.right, nodes.Join) or inner.is_parenthesized:
-        return False
-    return bool(inner.on or inner.using or inner.is_natural or node.using or node.kind != "inner")

@@ -25,6 +25,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of, renamed, schemas_of, table_source
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.table import View
 from exdbsql.schema.syntax import nodes as syntax
@@ -85,7 +86,7 @@ class FromBinder:
         if cte is not None:
             self.add(node, alias, rel, cte.readable_columns(self.context, node))
             return cte.scan(rel, alias)
-        system = self._function_view(node, alias, rel) or system_relation(self, node, alias, rel)
+        system = self.function_view(node, alias, rel) or system_relation(self, node, alias, rel)
         if system is not None:
             return system
         view = self.context.view(node)
@@ -101,7 +102,8 @@ class FromBinder:
         self.scope.add(source)
         return scan_of(source, keyed=needs_row_ids(self.context, table))
 
-    def _function_view(self, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
+    @overridable
+    def function_view(self, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
         """A system view whose rows a function computes."""
         schema, name = node.parts[-2] if len(node.parts) > 1 else None, node.parts[-1]
         if name not in FUNCTION_VIEWS:
