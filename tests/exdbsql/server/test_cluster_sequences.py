@@ -35,3 +35,12 @@ def test_only_an_insert_that_needs_a_block_leaves_the_loop(tmp_path, monkeypatch
                 assert len({key for keys in pool.map(insert, range(4)) for key in keys}) == 240
         finally:
             service.stop()
+
+
+def test_an_ordered_insert_stays_in_the_loop(tmp_path):
+    with nodes(tmp_path) as made, made.connect(0) as con:
+        run = runner(con.session)
+        run("CREATE TABLE counted (id serial PRIMARY KEY, n integer)")
+        run("SET sequence_allocation = ordered")
+        run(INSERT)
+        assert {run(INSERT) for _ in range(BLOCK + 2)} == {"loop"}
