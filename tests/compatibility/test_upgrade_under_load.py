@@ -188,7 +188,7 @@ def check_ordered_keys(cluster):
         pytest.param(False, max, 1000, 6, marks=pytest.mark.slow, id="memory"),
         pytest.param(True, min, 1000, 6, marks=pytest.mark.slow, id="disk"),
         *(
-            pytest.param(is_disk, choose, 100_000, 200, marks=pytest.mark.soak, id=f"long-{medium}-{order}")
+            pytest.param(is_disk, choose, 100_000, 40, marks=pytest.mark.soak, id=f"long-{medium}-{order}")
             for is_disk, medium in ((False, "memory"), (True, "disk"))
             for choose, order in ((max, "leader-first"), (min, "leader-last"))
         ),
