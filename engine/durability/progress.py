@@ -1,6 +1,7 @@
 """Logs the progress of a recovery. A small and quick one logs nothing."""
 
 import logging
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from time import monotonic
@@ -23,6 +24,7 @@ class RecoveryProgress:
         self._folder = folder
         self._began = self._logged_at = monotonic()
         self._has_logged = False
+        self._done_bytes = Counter[str]()
         if checkpoint_bytes + log_bytes >= LARGE_BYTES:
             self._log(f"a checkpoint of {checkpoint_bytes / 1e6:.1f} MB and {log_bytes / 1e6:.1f} MB of log")
 
@@ -32,12 +34,11 @@ class RecoveryProgress:
             self._log(f"{phase}, {min(100, 100 * done // max(total, 1))}%")
 
     def follow(self, phase: str, records: Iterable[bytes], total_bytes: int) -> Iterator[bytes]:
-        """Yield the records of a phase."""
-        done = 0
+        """Yield records of a phase. A second call continues it."""
         for record in records:
             yield record
-            done += len(record)
-            self.note(phase, done, total_bytes)
+            self._done_bytes[phase] += len(record)
+            self.note(phase, self._done_bytes[phase], total_bytes)
 
     def finish(self) -> None:
         """Log the end."""
