@@ -49,7 +49,7 @@ def prepare_schema_change(
     changed = {table.id for pair in changed_tables(database.dictionary, made) for table in pair if table is not None}
     sequences = {ids.get(one, one): position for one, position in resolved.sequences.items()}
     touched = sorted(changed | changes.keys())
-    schema_change = SchemaChange(made, dict(database.tables_by_id), touched, sequences=sequences, ids=ids)
+    schema_change = SchemaChange(made, database.tables_by_id.copy(), touched, sequences=sequences, ids=ids)
     for table_id in touched:
         old, table = database.tables_by_id.get(table_id), made.table_by_id(table_id)
         if old is not None and old.kind is TableKind.DISTRIBUTED:
