@@ -107,7 +107,7 @@ class CommandCoordination(Protocol):
     waits: bool
 
     def run_ddl(self, transaction: Transaction, work: Callable[[], object]) -> None:
-        """Run the row work of a transaction's DDL. A cancellation or a statement limit may interrupt it."""
+        """Run the row work of a transaction's DDL. A cancellation or `statement_timeout` may interrupt it."""
 
     @property
     def meets_locks(self) -> bool:

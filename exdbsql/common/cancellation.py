@@ -97,13 +97,14 @@ class Cancellation:
         thread: the ID of the executing thread, or 0. The session writes it directly for speed.
         at_rest: the value that `thread` takes when a statement ends: 0, or ENDED if the session has closed.
         requested: whether a cancellation is pending. The executing thread must then call `settle`.
+        limits_memory: whether `work_mem` applies to what runs.
     """
 
-    __slots__ = ("_followed", "_lock", "_lost", "_sent_at", "at_rest", "requested", "thread")
+    __slots__ = ("_followed", "_lock", "_lost", "_sent_at", "at_rest", "limits_memory", "requested", "thread")
 
     def __init__(self) -> None:
         self.thread = self.at_rest = 0
-        self.requested = False
+        self.requested, self.limits_memory = False, True
         self._sent_at = 0.0
         self._lost: type[StatementCancelled] | None = None
         self._followed = False

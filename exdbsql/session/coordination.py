@@ -110,12 +110,12 @@ class SessionCoordination(SessionLocks):
         return result
 
     def run_ddl(self, transaction: Transaction, work: Callable[[], object]) -> None:
-        """Run the row work of a transaction's DDL. A cancellation or a statement limit may interrupt it."""
-        self.defining = transaction
+        """Run the row work of a transaction's DDL. It obeys cancellation and `statement_timeout`, but not `work_mem`."""
+        self.defining, self._running.limits_memory = transaction, False
         try:
             self._running.run(work)
         finally:
-            self.defining = None
+            self.defining, self._running.limits_memory = None, True
 
     def reset(self) -> None:
         """DISCARD ALL."""

@@ -117,7 +117,8 @@ class Watchdog:
         """Fail the calling thread's statement before it builds a value that exceeds its memory limit."""
         thread = threading.get_ident()
         for running, limits in copy_of(self._limits).items():
-            if running.thread == thread and limits.memory_bytes is not None and size > limits.memory_bytes:
+            is_limited = running.thread == thread and running.limits_memory
+            if is_limited and limits.memory_bytes is not None and size > limits.memory_bytes:
                 raise StatementTooLarge
 
     def _run(self) -> None:
@@ -146,7 +147,7 @@ class Watchdog:
                 self._seen[running] = _Seen(number, now, resident)
             else:
                 self._seen[running] = seen
-                reason = _reason(limits, now - seen.since, resident - seen.resident)
+                reason = _reason(limits, now - seen.since, resident - seen.resident if running.limits_memory else 0)
                 if reason is not None:
                     running.cancel(reason, number)
 

@@ -291,3 +291,10 @@ def test_the_shell_shows_the_progress_and_other_roles_do_not_see_it(alone, datab
     finally:
         gate.is_open.set()
         service.stop()
+
+
+def test_work_mem_does_not_limit_ddl(alone):
+    alone.execute("SET work_mem = '64kB'")
+    alone.execute("DELETE FROM large WHERE id > 2")
+    alone.execute("ALTER TABLE large ALTER n TYPE text USING repeat('x', 3000000 + n)")
+    assert alone.execute("SELECT max(length(n)) FROM large").fetchone() == (3000002,)

@@ -10,6 +10,7 @@ from unittest.mock import patch
 from exdbsim import broken_dots, broken_exchange, broken_stages, broken_storage
 from exdbsim.advisory_world import AdvisoryWatchWorld
 from exdbsim.blackouts import Blackouts
+from exdbsim.build_machine import BuildMachine
 from exdbsim.checks import Excused
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
 from exdbsim.durable_exchanges import DurableExchanges
@@ -52,6 +53,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "roles": lambda seed, trace: World(seed, trace=trace, machine=RoleMachine),
     "definition": lambda seed, trace: World(seed, trace=trace, machine=DefinitionMachine),
     "migration": lambda seed, trace: World(seed, trace=trace, machine=MigrationMachine),
+    "builds": lambda seed, trace: World(seed, trace=trace, machine=partial(BuildMachine, {})),
     "exchange": lambda seed, trace: ExchangeWorld(seed, trace=trace),
     "durable": lambda seed, trace: DurableExchanges(seed, trace=trace),
     "staged": lambda seed, trace: StagedExchanges(seed, trace=trace),

@@ -1,0 +1,41 @@
+"""R15: an entry has the same result whether a node has rehearsed it fully, partly or not at all."""
+
+import pytest
+
+from exdbsim.runs import SeedFailure, run_kind
+from exdbsql.engine.builds import slices
+from exdbsql.engine.builds.table_build import TableBuild
+from exdbsql.engine.mvcc.journal import Journal
+from exdbsql.replication import rehearsals
+
+
+@pytest.fixture(autouse=True)
+def small_steps(monkeypatch):
+    monkeypatch.setattr(slices, "FIRST_ROWS", 4)
+    monkeypatch.setattr(slices, "MOST_ROWS", 4)
+    monkeypatch.setattr(slices, "SLICE_S", 1e9)
+    monkeypatch.setattr(rehearsals, "ENTRY_BYTES", 0)
+
+
+@pytest.mark.parametrize("seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 10))])
+def test_seed(seed):
+    run_kind(seed, "builds")
+
+
+@pytest.mark.soak
+def test_many_seeds():
+    for seed in range(10, 300):
+        run_kind(seed, "builds")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "method", "broken"),
+    [(Journal, "take", lambda journal: {}), (TableBuild, "continues_as", lambda build, fresh: True)],
+    ids=["no catching up", "outdated values"],
+)
+def test_a_broken_rule_is_found(monkeypatch, owner, method, broken):
+    monkeypatch.setattr(owner, method, broken)
+    with pytest.raises(SeedFailure):
+        for seed in range(60):
+            run_kind(seed, "builds")
