@@ -30,10 +30,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from operator import itemgetter
 from typing import Any, Final
 
-from exdbsql.cluster.exchange.gc_tuning import untrack_nested
 from exdbsql.cluster.transport.frames import EXCHANGE
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema import errors
+from exdbsql.schema.base.gc_untracking import untrack_nested
 from exdbsql.schema.base.shipment import ChangeColumns, Phase, Progress, TableShipment, columns_of
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ProtocolError

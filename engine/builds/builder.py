@@ -71,6 +71,7 @@ class Builds:
         is_closed: whether rehearsals must stop.
         key: on the origin, the name of the commit's rehearsal, once that has begun.
         ahead: on the origin, the chunks of computed values that the log has already, by table id.
+        segment: in a standalone database, the segment of the write-ahead log that has them.
         on_close: what `close` calls.
         progress: the phase, and its rows done and in total. None while no work is running.
     """
@@ -81,6 +82,7 @@ class Builds:
         self.is_closed = False
         self.key = b""
         self.ahead: Mapping[int, list[bytes]] = {}
+        self.segment = -1
         self.on_close: list[Callable[[], object]] = []
         self.kept: list[_Kept] = []
         self.progress: tuple[str, int, int] | None = None

@@ -26,7 +26,6 @@ from exdbsql.engine.ddl.new_columns import (
 )
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.rehearsal import FEW_ROWS
-from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
@@ -34,6 +33,7 @@ from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, rekeyed, same_key
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
+from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
 from exdbsql.schema.model.ddl_actions import SetType
@@ -227,6 +227,7 @@ def _evaluate(
     altered.keep(rows)
     for items in in_slices(transaction, f"checking table {altered.store.name}", previous.rows().items()):
         converted = {key: change(row) for key, row in items if key not in own}
+        untrack_nested(list(converted.values()))  # a million new UUID or jsonb values would cause long collections
         untrack_each(converted.values())
         rows.update(converted)
     altered.is_validated = True

@@ -25,6 +25,7 @@ from exdbsql.engine.txn import certification, commits, constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.certification import REWRITTEN, WINDOW, CertificationHistory, certify, too_old
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
+from exdbsql.engine.txn.ddl_parts import without_parts
 from exdbsql.engine.txn.foreign_key_checks import Written, links_to_recheck
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
@@ -91,7 +92,9 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         database.check_rewrite(schema_change.dropped, schema_change.added, placed)
         dots = new_dots(database.origin, placed)
         redo, version = database.redo, -1
-        is_written = redo is None
+        is_written, builds = redo is None, transaction.builds
+        if redo is not None and builds is not None and builds.segment == redo.segment:
+            resolved = without_parts(resolved, builds.ahead)
         try:
             is_written = is_written or redo.definitions(resolved.to_bytes(), placed, dots)  # type: ignore[union-attr]
             install_schema_change(database, schema_change)

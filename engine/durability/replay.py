@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import KeyDots, StoreDots
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
+from exdbsql.engine.txn.ddl_parts import with_parts
 from exdbsql.engine.txn.foreign_key_checks import Written
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet, key_from_wire, rows_by_key
@@ -28,9 +29,11 @@ class Replay:
 
     def __init__(self, database: Database) -> None:
         self._database = database
+        self._parts: dict[tuple[bytes, int], bytes] = {}
         self._kinds: Mapping[str, Callable[..., None]] = {
             "row": self._row,
             "rows": self._rows,
+            "part": self._part,
             "resolved": self._resolved,
             "ddl": self._text,
             "sequence": self._sequence,
@@ -89,10 +92,16 @@ class Replay:
         for table_id, vector, floor, gone in merges:
             take_in(self._store(table_id).distributed, dict(vector), dict(floor), [key_from_wire(key) for key in gone])
 
-    def _resolved(self, _: int, resolved: bytes, changes: Sequence[Any], dots: Sequence[Any]) -> None:
-        database = self._database
+    def _part(self, _: int, key: bytes, number: int, chunk: bytes) -> None:
+        self._parts[key, number] = chunk
+
+    def _resolved(self, _: int, data: bytes, changes: Sequence[Any], dots: Sequence[Any]) -> None:
+        database, resolved = self._database, ResolvedDdl.from_bytes(data)
+        if resolved.parts:
+            parts = [self._parts.pop((resolved.rehearsal, number)) for number in range(sum(resolved.parts))]
+            resolved = with_parts(resolved, parts)
         with database.commit_lock:
-            schema_change = prepare_schema_change(database, ResolvedDdl.from_bytes(resolved), _written(changes))
+            schema_change = prepare_schema_change(database, resolved, _written(changes))
             install_schema_change(database, schema_change)
         self._publish(self._changes(changes), self._dots(dots))
 

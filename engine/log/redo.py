@@ -7,6 +7,7 @@ logged as its result (:mod:`exdbsql.engine.txn.resolved_ddl`). Each record is on
     ["row", position, table id, key, row]                       a single-row commit
     ["rows", position, changes, dots, merges]                   a commit or a completed exchange
     ["resolved", position, resolved DDL, changes, dots]         DDL and the rows of its transaction
+    ["part", position, key, number, chunk]                      computed values of a later "resolved" record
     ["sequence", id, next value]
     ["tombstones", position, table id, vector]                  removal of the covered tombstones
     ["shipped", position, operation, source, tables]            a prepared exchange
@@ -94,6 +95,15 @@ class Redo:
         kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
         self._write(["resolved", self._database.head[1], resolved, changes_to_wire(kept), _dots(dots)])
         return True
+
+    def part(self, key: bytes, number: int, chunk: bytes) -> None:
+        """Log computed values ahead of their DDL, whose record must be in the same `segment`."""
+        self._write(["part", self._database.head[1], key, number, chunk])
+
+    @property
+    def segment(self) -> int:
+        """See `WriteAheadLog.segment`."""
+        return self._log.segment
 
     def sequence(self, sequence_id: int, upcoming: int) -> None:
         """Log the restart position of a sequence."""

@@ -297,6 +297,11 @@ class WriteAheadLog:
             raise
 
     @property
+    def segment(self) -> int:
+        """The number of the segment that receives records. A checkpoint starts the next one."""
+        return self._number
+
+    @property
     def is_failing(self) -> bool:
         """Whether the log has failed for good, or the file system has recently refused a write."""
         return self._failure is not None or monotonic() < self._refused_until

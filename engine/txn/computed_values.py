@@ -5,8 +5,8 @@ from itertools import islice
 from typing import Final
 
 from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -49,6 +49,8 @@ class ComputedValues:
         while self._decoded < len(self._chunks):
             try:
                 keys, values = unpack_tuples(self._chunks[self._decoded])
+                untrack_nested(keys)
+                untrack_nested(values)
                 untrack_each(values)
                 self._by_key.update(zip(keys, values, strict=True))
             except (TypeError, ValueError) as problem:

@@ -4,13 +4,13 @@
 2. It announces the rest as a *plan* (:mod:`.peer_builds`), and all nodes rehearse it (:mod:`exdbsql.engine.builds`).
 3. The entry names the rehearsal, and says how many chunks of computed values each table has in the parts.
 
-A standalone database only rehearses.
+A standalone database rehearses alone. If it is durable, the parts are records of its write-ahead log.
 """
 
 import secrets
 from collections.abc import Collection, Mapping
-from dataclasses import replace
 from functools import partial
+from itertools import chain
 from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
@@ -19,9 +19,10 @@ from exdbsql.engine.builds.builder import Builder, Builds, Rehearsal
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.rehearsal import needs_rehearsal, rehearse
 from exdbsql.engine.ddl.resolution import resolve
+from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.txn.commits import changes_of
-from exdbsql.engine.txn.computed_values import ComputedValues
+from exdbsql.engine.txn.ddl_parts import Ahead, chunks_of, with_parts, without_parts
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import early_data
@@ -35,12 +36,12 @@ ENTRY_BYTES: Final = 16 << 10
 WAITING_PARTS: Final = 2
 """Other commits queue behind at most this many parts."""
 
+HAND_OVER_S: Final = 0.00005
+"""Locks are not fair, so a thread that waits for the commit lock needs a pause between two parts."""
+
 MOST_WRITTEN: Final = 100_000
 PLAN_BYTES: Final = 4 << 20
 """A plan lists the keys that its transaction writes in rewritten tables. Above these limits it is not announced."""
-
-Ahead = Mapping[int, list[bytes]]
-"""By table id, the chunks of computed values that the log has as parts."""
 
 
 class Peers(NamedTuple):
@@ -73,6 +74,9 @@ def rehearse_commit(engine: Engine, transaction: Transaction, peers: Peers | Non
         rehearsal.catch_up()
         if announcement is not None:
             _wait_for_members(announcement, rehearsal, builds)
+        elif peers is None and engine.redo is not None and _has_many_values(resolved):
+            _write_values(engine, engine.redo, builds, resolved)
+            rehearsal.catch_up()
     except ConflictError:  # the commit follows other DDL first, and then decides
         pass
     finally:
@@ -104,15 +108,33 @@ def _wait_for_members(announcement: Announcement, rehearsal: Rehearsal, builds: 
             builds.progress = f"waiting for node {node_id}", done, total
 
 
+def _has_many_values(resolved: ResolvedDdl) -> bool:
+    return sum(len(chunk) for change in resolved.tables for chunk in chunks_of(change)) > ENTRY_BYTES
+
+
+def _write_values(engine: Engine, redo: Redo, builds: Builds, resolved: ResolvedDdl) -> None:
+    """Append the computed values to the write-ahead log. They may cause a checkpoint, which discards them."""
+    ahead = {change.table_id: chunks_of(change) for change in resolved.tables}
+    for _ in range(2):
+        segment = redo.segment
+        for number, chunk in enumerate(chain.from_iterable(ahead.values())):
+            with engine.commit_lock:
+                redo.part(builds.key, number, chunk)
+            sleep(HAND_OVER_S)
+        if redo.segment == segment:
+            builds.ahead, builds.segment = ahead, segment
+            return
+
+
 def send_values(sender: early_data.Sender, builds: Builds, resolved: ResolvedDdl) -> Ahead:
     """Append the computed values to the log, and wait until they are applied. The entry carries the others."""
     ahead: dict[int, list[bytes]] = {}
     sendings: list[early_data.Sending] = []
     size = 0
-    if sum(len(chunk) for change in resolved.tables for chunk in _chunks_of(change)) <= ENTRY_BYTES:
+    if not _has_many_values(resolved):
         return ahead
     for change in resolved.tables:
-        chunks = _chunks_of(change)
+        chunks = chunks_of(change)
         for number, chunk in enumerate(chunks):
             if (size := size + len(chunk)) > early_data.SENT_BYTES:
                 break
@@ -135,37 +157,6 @@ def _has_arrived(sending: early_data.Sending) -> bool:
     while not sending.wait(POLL_S):  # a cancellation arrives only between the calls
         pass
     return not isinstance(sending.result, Exception)
-
-
-def _chunks_of(change: TableChange) -> list[bytes]:
-    return [] if change.mapping is None else change.mapping.computed.chunks()
-
-
-def _with_chunks(change: TableChange, chunks: list[bytes]) -> TableChange:
-    mapping = change.mapping
-    return change if mapping is None else replace(change, mapping=replace(mapping, computed=ComputedValues(chunks)))
-
-
-def without_parts(resolved: ResolvedDdl, ahead: Ahead) -> ResolvedDdl:
-    """Leave out the chunks that went ahead. If one table's values have been computed anew, all chunks stay."""
-    sent = [ahead.get(change.table_id, []) for change in resolved.tables]
-    pairs = list(zip(resolved.tables, sent, strict=True))
-    is_complete = sum(map(len, sent)) == sum(map(len, ahead.values()))
-    if not ahead or not is_complete or any(_chunks_of(change)[: len(chunks)] != chunks for change, chunks in pairs):
-        return resolved
-    tables = tuple(_with_chunks(change, _chunks_of(change)[len(chunks) :]) for change, chunks in pairs)
-    return replace(resolved, tables=tables, parts=tuple(map(len, sent)))
-
-
-def with_parts(resolved: ResolvedDdl, parts: list[bytes]) -> ResolvedDdl:
-    """The inverse of `without_parts`. Raises ProtocolError."""
-    if len(resolved.parts) != len(resolved.tables):
-        raise ProtocolError("the parts do not match the tables of a schema change")
-    tables, start = [], 0
-    for change, count in zip(resolved.tables, resolved.parts, strict=True):
-        tables.append(_with_chunks(change, parts[start : start + count] + _chunks_of(change)))
-        start += count
-    return replace(resolved, tables=tuple(tables), parts=())
 
 
 def plan_of(resolved: ResolvedDdl, ahead: Ahead, written: Mapping[int, Collection[Key]]) -> bytes:

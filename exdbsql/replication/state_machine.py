@@ -31,6 +31,7 @@ from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.replicated_state import position_of
 from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data, logged_sequences, rehearsals
@@ -148,7 +149,7 @@ class ReplicatedStateMachine:
                     parts = self._parts.take(resolved.rehearsal, sum(resolved.parts))
                     if isinstance(parts, Error):
                         return parts
-                    resolved = rehearsals.with_parts(resolved, parts)
+                    resolved = with_parts(resolved, parts)
                 apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
                 return self._apply_ddl(index, origin, token, apply)
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
@@ -261,7 +262,7 @@ def transaction_command(token: bytes, prepared: PreparedCommit, builds: Builds |
         return _TRANSACTION + token + prepared.to_bytes()
     if definitions.resolved is None:
         return text_ddl.text_command(token, prepared)
-    resolved = rehearsals.without_parts(definitions.resolved, {} if builds is None else builds.ahead)
+    resolved = without_parts(definitions.resolved, {} if builds is None else builds.ahead)
     return codec.pack([_RESOLVED, token, resolved.to_bytes(), prepared.to_bytes()])
 
 

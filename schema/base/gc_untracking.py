@@ -9,13 +9,15 @@ Untracking is safe for any value. The collector treats an untracked object as re
 import ctypes
 import gc
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final, cast
 
 from exdbsql.schema.base.c_module import c_calls
 
 IS_QUICK: Final = c_calls is not None
 """Whether it takes some ns for each container, as in the compiled build, and not the tenth part of a µs."""
+
+_SAMPLE_EVERY: Final = 61
 
 _is_tracked: Final = getattr(gc, "is_tracked", None)
 """Not in other implementations of Python, where `untrack` does nothing."""
@@ -53,3 +55,15 @@ def _one_by_one(containers: Iterable[Any]) -> None:
 
 untrack_each: Final[Callable[[Iterable[Any]], None]] = _one_by_one if c_calls is None else c_calls.untrack_each
 """The same for each of several; others than containers may be among them."""
+
+
+def untrack_nested(values: Sequence[Any]) -> None:
+    """Untrack rows or keys with all that they contain, if a sample shows that the collector would not do so."""
+    sample = [part for value in values[::_SAMPLE_EVERY] for part in (value if type(value) is tuple else (value,))]
+    if _is_tracked is None or not any(map(_is_tracked, sample)):
+        return
+    found = [part for value in values for part in (value if type(value) is tuple else (value,)) if _is_tracked(part)]
+    untrack_each(values)
+    while found:
+        untrack_each(found)
+        found = [part for part in gc.get_referents(*found) if type(part) in (tuple, list, dict) and _is_tracked(part)]

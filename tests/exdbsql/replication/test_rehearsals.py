@@ -1,11 +1,14 @@
 """DDL on a large table: its builds run beside commits on every node, can be cancelled, and leave nothing behind (R15)."""
 
+import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 
 import pytest
 
+import exdbsql
+from exdbsql import api
 from exdbsql.common.address import Address
 from exdbsql.engine.builds import builder
 from exdbsql.engine.builds.build import Build
@@ -298,3 +301,29 @@ def test_work_mem_does_not_limit_ddl(alone):
     alone.execute("DELETE FROM large WHERE id > 2")
     alone.execute("ALTER TABLE large ALTER n TYPE text USING repeat('x', 3000000 + n)")
     assert alone.execute("SELECT max(length(n)) FROM large").fetchone() == (3000002,)
+
+
+@pytest.mark.parametrize("checkpoints", [0, 1, 2, "last"])
+def test_values_that_were_written_ahead_survive_a_restart(tmp_path, gate, monkeypatch, checkpoints):
+    def open_durable(folder):
+        return exdbsql.open_database("durable", exdbsql.load_dictionary(SCHEMA), is_disk=True, state_dir=folder)
+
+    write_values, left = rehearsals._write_values, iter(range(0 if checkpoints == "last" else checkpoints))
+
+    def with_last_checkpoint(*arguments):
+        write_values(*arguments)
+        database.storage.write_checkpoint()
+
+    monkeypatch.setattr(rehearsals, "sleep", lambda _: next(left, None) is None or database.storage.write_checkpoint())
+    if checkpoints == "last":
+        monkeypatch.setattr(rehearsals, "_write_values", with_last_checkpoint)
+    monkeypatch.setattr(api, "_runtime", None)
+    exdbsql.init_runtime(is_disk=True)
+    with open_durable(tmp_path / "open") as database, database.connect() as con:
+        con.autocommit = True
+        for statement in (*LARGE, "ALTER TABLE large ADD c uuid DEFAULT gen_random_uuid()"):
+            con.execute(statement)
+        rows = rows_of(con)
+        shutil.copytree(tmp_path / "open", tmp_path / "crashed")
+    with open_durable(tmp_path / "crashed") as database, database.connect() as con:
+        assert rows_of(con) == rows
