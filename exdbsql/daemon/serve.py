@@ -7,6 +7,7 @@ On SIGTERM, SIGINT or SIGHUP, the service cancels statements, rolls back transac
 then transfers leadership and leaves, so the others need not wait for a timeout.
 """
 
+import gc
 import signal
 import sys
 import threading
@@ -56,11 +57,15 @@ def serve(config: NodeConfig, *, say: Callable[[str], None] | None = None) -> No
         Error: the node cannot start or go on: a schema with a mistake, a port in use, an id that is taken, another
             dictionary than the cluster's. The message says which.
     """
-    if say is not None:
-        NodeProcess(config, say).run()
-        return
-    with Output(as_json=config.log.format == "json") as output:
-        NodeProcess(config, output.say).run()
+    gc.freeze()  # each full collection would otherwise stop all threads while it visits the imported modules
+    try:
+        if say is not None:
+            NodeProcess(config, say).run()
+            return
+        with Output(as_json=config.log.format == "json") as output:
+            NodeProcess(config, output.say).run()
+    finally:
+        gc.unfreeze()
 
 
 class NodeProcess:

@@ -183,8 +183,10 @@ class Announcement:
         if member.request is not None:
             if not member.request.wait(0):
                 return monotonic() < member.asked + SILENCE_S and not (member.state and member.state[0])
-            result, member.request = member.request.result, None
-            member.state = None if isinstance(result, Exception) else result
+            member.state, member.request = member.request.result, None
+            if isinstance(member.state, Exception):  # it starts afresh when it is connected again
+                del self._members[node_id]
+                return False
         if member.state is None:
             if member.attempts == ATTEMPTS:
                 return False
