@@ -1,5 +1,7 @@
 """A cluster of released nodes gets a secret during a rolling upgrade."""
 
+import re
+
 import pytest
 from released import MixedCluster
 
@@ -10,6 +12,8 @@ import loopback
 def test_a_secret_is_introduced_beside_released_nodes(tmp_path):
     cluster = MixedCluster(tmp_path)
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (node integer);", is_disk=True)
+    for path in tmp_path.glob("node*.toml"):
+        path.write_text(re.sub(r"(?m)^secret.*\n", "", path.read_text()))
     optional = "secret_required = false\n"
     try:
         cluster.start_all()

@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 import pytest
+import released
 import sample_database as sample
 
 import exdbsql
@@ -54,6 +55,18 @@ def test_cluster_folders(tmp_path):
             cluster.wait_for(1, lambda: len(connection.active_nodes()) == 3)
             connection.execute("GATHER spread FROM 0")
             assert connection.execute("SELECT * FROM spread").fetchall() == [(1,)]
+
+
+@pytest.mark.slow
+def test_backup_of_the_second_release(tmp_path):
+    """The first release cannot write one."""
+    shutil.unpack_archive(DATA / "standalone.zip", tmp_path / "old")
+    program = "with exdbsql.connect(sys.argv[1]) as connection: connection.backup(sys.argv[2])"
+    released.run(program, tmp_path / "old", tmp_path / "backup", commit=released.LEVEL_1_COMMIT)
+    assert Popen([local_cluster.EXDBSQL, "restore", str(tmp_path / "backup"), str(tmp_path / "new")]).wait() == 0
+    with exdbsql.connect(str(tmp_path / "new")) as connection:
+        assert sample.contents(connection) == ROWS
+        check_definitions(connection)
 
 
 def test_pickled_rows():

@@ -90,10 +90,10 @@ def test_new_definitions_are_refused(tmp_path, expression, sqlstate):
 
 
 @pytest.mark.slow
-def test_definitions_from_a_released_peer(tmp_path):
+def test_definitions_in_the_log_of_a_cluster(tmp_path):
     cluster = released.MixedCluster(tmp_path)
+    cluster.commit = released.COMMIT
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (a text);", is_disk=True)
-    cluster.upgraded = frozenset({2})
     try:
         cluster.start_all()
         with cluster.connect(0) as connection:
@@ -104,6 +104,7 @@ def test_definitions_from_a_released_peer(tmp_path):
                 connection.execute(f"CREATE UNIQUE INDEX ON t ((a || ({expression})::text))")
             connection.execute("INSERT INTO t VALUES ('other')")
             rows = connection.execute("SELECT * FROM t ORDER BY a").fetchall()
+        cluster.upgrade_together()
         with cluster.connect(2) as connection:
             connection.execute("SET read_consistency = linearizable")
             assert connection.execute("SELECT * FROM t ORDER BY a").fetchall() == rows
