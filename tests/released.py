@@ -75,19 +75,15 @@ class MixedCluster(LocalCluster):
         return super().start(node)
 
     def start_all(self):
-        """Start the released nodes first: a new cluster without them would begin at a level that they lack."""
-        old = [node for node in range(3) if node not in self.upgraded]
-        for node in old:
-            self.start(node)
-        for node in old if self.upgraded else ():
-            self.wait_listening(node)
-        for node in sorted(self.upgraded):
-            self.start(node)
+        """Form the cluster with a released node, if there is one. It would otherwise begin at a level that they lack."""
+        first, second, last = sorted(range(3), key=lambda node: node in self.upgraded)
+        self.start(first)
+        self.start(second)
+        if len(self.upgraded) == 2:
+            self.wait_ready(second)
+        self.start(last)
         for node in range(3):
             self.wait_ready(node)
-
-    def wait_listening(self, node):
-        self.wait_for(node, lambda: self.connect(node).close() is None)
 
     def upgrade(self, node):
         assert self.terminate(node) == 0, self.log(node)
