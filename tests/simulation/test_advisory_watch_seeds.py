@@ -16,19 +16,19 @@ def test_seeds(seeds):
 
 
 @pytest.mark.parametrize(
-    ("target", "value", "symptom", "seed"),
+    ("target", "value", "symptom", "fault"),
     [
-        (f"{WATCH}.AdvisoryWatch._refused", lambda *_: None, "acts without its lock", 0),
-        (f"{WATCH}.GRACE_S", 1000, "acts without its lock", 3),
-        (f"{WATCH}.ABANDON_S", 1000, "was not ended", 4),
-        (f"{WATCH}.STALL_S", 1000, "acts without its lock", 11),
-        (f"{WATCH}.SETTLE_S", 0, "acts without its lock", 67),
-        ("exdbsql.cluster.locks.server.LINGER_S", 0.001, "acts without its lock", 1),
-        (f"{WATCH}.GRACE_S", 0, "without need", 0),
+        (f"{WATCH}.AdvisoryWatch._refused", lambda *_: None, "acts without its lock", "isolate"),
+        (f"{WATCH}.GRACE_S", 1000, "acts without its lock", "stall_through_terms"),
+        (f"{WATCH}.ABANDON_S", 1000, "was not ended", "isolate"),
+        (f"{WATCH}.STALL_S", 1000, "acts without its lock", "stall_leader"),
+        (f"{WATCH}.SETTLE_S", 0, "acts without its lock", "stall_leader"),
+        ("exdbsql.cluster.locks.server.LINGER_S", 0.001, "acts without its lock", "cut_link"),
+        (f"{WATCH}.GRACE_S", 0, "without need", "hand_over"),
     ],
     ids=["refusal", "long doubt", "no server", "stall", "replaced leader", "disconnection", "too eager"],
 )
-def test_a_broken_rule_is_detected(monkeypatch, target, value, symptom, seed):
+def test_a_broken_rule_is_detected(monkeypatch, target, value, symptom, fault):
     monkeypatch.setattr(target, value)
     with pytest.raises(Violation, match=symptom):
-        [AdvisoryWatchWorld(one).run() for one in range(seed, seed + 300)]
+        [AdvisoryWatchWorld(seed, only_fault=fault).run() for seed in range(50)]

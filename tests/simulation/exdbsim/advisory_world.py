@@ -80,8 +80,9 @@ class Holder:
 class AdvisoryWatchWorld(LockWorld):
     timing = TIMING | {"election_ms": ELECTION_MS, "heartbeat_ms": 50}
 
-    def __init__(self, seed, trace=False):
+    def __init__(self, seed, trace=False, only_fault=None):
         super().__init__(seed, trace)
+        self.only_fault = only_fault
         self.holders, self.endings = [], 0
         self.wakes_at = dict.fromkeys(range(3), 0)
         self.is_harmless = self.is_disturbed = False
@@ -111,7 +112,7 @@ class AdvisoryWatchWorld(LockWorld):
         self.heal()
         for node in self.nodes:
             self.start(node)
-        self.let_holders_act()
+        self.act_repeatedly()
         for number in range(ROUNDS):
             self.play_round(10 * number)
 
@@ -119,7 +120,10 @@ class AdvisoryWatchWorld(LockWorld):
         for holder in self.holders:
             if holder.is_alive and self.now >= self.wakes_at[holder.node.id]:
                 holder.act()
-        self.at(20, self.let_holders_act)
+
+    def act_repeatedly(self):
+        self.let_holders_act()
+        self.at(20, self.act_repeatedly)
 
     def require(self, condition, what):
         if not self.run_until(self.now + 20_000, condition):
@@ -137,7 +141,7 @@ class AdvisoryWatchWorld(LockWorld):
         follower = self.rng.choice([node for node in self.nodes if node is not leader])
         harmless = [self.hand_over, self.stall_follower, self.stall_briefly, self.stall_all]
         harmful = [self.stall_leader, self.stall_through_terms, self.isolate, self.cut_link, self.crash_leader]
-        fault = self.rng.choice(harmless + 2 * harmful)
+        fault = getattr(self, self.only_fault) if self.only_fault else self.rng.choice(harmless + 2 * harmful)
         self.say(f"{fault.__name__}: leader {leader.id}, follower {follower.id}")
         self.is_harmless, self.is_disturbed = fault in harmless, True
         fault(leader, follower)
@@ -153,7 +157,12 @@ class AdvisoryWatchWorld(LockWorld):
     # Faults
 
     def stall(self, node, duration_ms):
+        """After it, the node may serve its clients and run its timers before it reads the messages of its peers."""
         self.wakes_at[node.id] = self.now + duration_ms
+        if self.rng.random() < 0.5:
+            self.at(duration_ms, self.let_holders_act)
+            self.at(duration_ms, self.hosts[node.id].follow)
+            self.at(duration_ms, self.let_holders_act)
 
     def hand_over(self, leader, follower):
         self.change_leader()
