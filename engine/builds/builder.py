@@ -19,6 +19,7 @@ from typing import Any, Final, TypeVar, cast
 
 from exdbsql.engine.builds.build import Build, Source
 from exdbsql.engine.builds.index_build import IndexBuild
+from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.builds.table_build import Conversion, TableBuild
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
@@ -207,15 +208,21 @@ class Rehearsal(Builder):
         builds: keeps the work, and may have some from earlier rehearsals.
         commit_lock: of the database.
         between_steps: called after each step.
+        pacing: pauses first passes. Later ones must outrun the writers.
     """
 
     is_final = False
 
     def __init__(
-        self, builds: Builds, commit_lock: AbstractContextManager[Any], between_steps: Callable[[], None] = lambda: None
+        self,
+        builds: Builds,
+        commit_lock: AbstractContextManager[Any],
+        between_steps: Callable[[], None] = lambda: None,
+        pacing: Pacing | None = None,
     ) -> None:
         super().__init__()
         self._builds, self._commit_lock, self._between_steps = builds, commit_lock, between_steps
+        self._pacing = pacing
         self._used: list[_Kept] = []
 
     def catch_up(self) -> None:
@@ -236,8 +243,8 @@ class Rehearsal(Builder):
                 kept = _Kept(recipe, fresh, subject)
                 kept.build.begin_pass()
                 builds.kept = [*(other for other in builds.kept if other.is_usable), kept]
-        self._used.append(kept)
         self._run_pass(kept)
+        self._used.append(kept)
         return cast(B, kept.build)
 
     @in_own_context
@@ -256,6 +263,8 @@ class Rehearsal(Builder):
                     return
             builds.progress = kept.subject, kept.build.done, kept.build.total
             self._between_steps()
+            if self._pacing is not None and kept not in self._used:
+                self._pacing.pause()
 
     def _check_open(self) -> None:
         if self._builds.is_closed:

@@ -14,7 +14,8 @@ T = TypeVar("T")
 
 def in_slices(transaction: "Transaction", phase: str, items: Collection[T]) -> Iterator[list[T]]:
     """Divide items that do not change meanwhile. `execute_in_transaction` clears the report."""
-    rest = iter(items)
+    rest, pacing = iter(items), transaction.pacing()
     for part in time_slices(len(items)):
         transaction.own_builds().progress = phase, part.start, len(items)
         yield list(islice(rest, part.stop - part.start))
+        pacing.pause()

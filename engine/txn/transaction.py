@@ -13,6 +13,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from exdbsql.engine.builds.builder import Builds, Rehearsal
+from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.definition_compiler import RowFunctions
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.keys import same
@@ -526,7 +527,11 @@ class Transaction(Reads):
 
     def rehearsal(self) -> Rehearsal:
         """Return a builder whose work the commit can use."""
-        return Rehearsal(self.own_builds(), self._database.commit_lock)
+        return Rehearsal(self.own_builds(), self._database.commit_lock, pacing=self.pacing())
+
+    def pacing(self) -> Pacing:
+        """Return the pauses for long work of its DDL."""
+        return Pacing(self._database)
 
     def is_shared(self, store: TableStore) -> bool:
         """Whether other transactions know a table, or the one that it was copied from."""

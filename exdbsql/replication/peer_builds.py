@@ -15,6 +15,7 @@ from typing import Any, Final, Protocol
 
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Rehearsal
+from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.errors import Error
 
@@ -121,7 +122,7 @@ class BuildService:
             while self._applied.position < job.starts_at:
                 check_wanted()
                 sleep(POLL_S)
-            rehearsal = Rehearsal(job.builds, engine.commit_lock, check_wanted)
+            rehearsal = Rehearsal(job.builds, engine.commit_lock, check_wanted, Pacing(engine))
             self._applied.rehearse(plan, rehearsal)
             while True:
                 rehearsal.catch_up()

@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.common.workers import blocking
 from exdbsql.engine.builds.builder import Builder, Builds, Rehearsal
+from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.rehearsal import needs_rehearsal, rehearse
 from exdbsql.engine.ddl.resolution import resolve
@@ -69,7 +70,8 @@ def rehearse_commit(engine: Engine, transaction: Transaction, peers: Peers | Non
         rewritten = {change.table_id for change in resolved.tables if change.mapping is not None}
         written = {s.definition.id: writes for s, writes in changes_of(transaction) if s.definition.id in rewritten}
         announcement = None if peers is None else _announce(peers, builds, resolved, written)
-        rehearsal = Rehearsal(builds, engine.commit_lock, announcement.keep_alive if announcement else lambda: None)
+        keep_alive = announcement.keep_alive if announcement else lambda: None
+        rehearsal = Rehearsal(builds, engine.commit_lock, keep_alive, Pacing(engine))
         rehearse(engine, resolved, written, rehearsal)
         rehearsal.catch_up()
         if announcement is not None:

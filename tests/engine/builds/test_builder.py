@@ -2,12 +2,13 @@
 
 import gc
 from functools import partial
+from itertools import count
 from random import Random
 
 import pytest
 
 import exdbsql.engine.query.prepare  # noqa: F401  # installs the compiler of index expressions
-from exdbsql.engine.builds import slices
+from exdbsql.engine.builds import pacing, slices
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
 from exdbsql.engine.builds.table_build import Conversion
 from exdbsql.engine.mvcc import disposal
@@ -187,9 +188,9 @@ def test_closing_stops_a_rehearsal_and_its_journal(indexing):
     assert not writer.store.journals
 
 
-@pytest.mark.parametrize("count", [0, 16, 17, 5000])
-def test_sorting_in_steps(count):
-    values, parts = Random(count).sample(range(10**6), count), []
+@pytest.mark.parametrize("size", [0, 16, 17, 5000])
+def test_sorting_in_steps(size):
+    values, parts = Random(size).sample(range(10**6), size), []
     run_steps(slices.sort_in_steps(values, sorted, parts.append))
     assert [value for part in parts for value in part] == sorted(values)
 
@@ -212,3 +213,18 @@ def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
     ((function, arguments),) = started
     function(*arguments)
     assert len(freed) == 3
+
+
+def test_work_pauses_only_while_others_commit(indexing, monkeypatch):
+    db, writer, _ = indexing
+    pauses = []
+    monkeypatch.setattr(pacing, "sleep", pauses.append)
+    monkeypatch.setattr(pacing, "thread_time", count().__next__)
+    monkeypatch.setattr(pacing, "monotonic", partial(next, iter((1, 2, 2, 3))))
+    paced = pacing.Pacing(db)
+    paced.pause()
+    assert not pauses
+    writer.write()
+    paced.pause()
+    paced.pause()
+    assert len(pauses) == 1

@@ -1,0 +1,37 @@
+"""Pauses long work while other transactions commit.
+
+A commit releases the GIL many times, and each time waits for a busy thread to give it back. On a machine with few cores,
+that thread may itself be waiting for a core. During a pause, the commit runs without these waits.
+"""
+
+from time import monotonic, sleep, thread_time
+from typing import Final, Protocol
+
+from exdbsql.engine.builds.slices import SLICE_S
+
+BUSY_S: Final = 0.5
+"""The database counts as busy for this long after a commit."""
+
+
+class Versioned(Protocol):
+    """A database, whose `head` changes with each commit."""
+
+    head: tuple[int, int]
+
+
+class Pacing:
+    """The pauses of one thread. They take at most half of its time."""
+
+    def __init__(self, database: Versioned) -> None:
+        self._database = database
+        self._head = database.head
+        self._busy_until = 0.0
+        self._resumed = thread_time()
+
+    def pause(self) -> None:
+        """Sleep if the database is busy and a slice of work has been done. The caller holds no lock."""
+        if self._database.head != self._head:
+            self._head, self._busy_until = self._database.head, monotonic() + BUSY_S
+        if monotonic() < self._busy_until and thread_time() - self._resumed >= SLICE_S:
+            sleep(SLICE_S)
+            self._resumed = thread_time()
