@@ -21,8 +21,10 @@ from exdbsql.engine.ddl.alterations import check_expressions, check_using, singl
 from exdbsql.schema.base.overrides import overriding, register_fallback
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.ddl_statements import CreateView, DdlStatement
+from exdbsql.schema.model.ddl_actions import SetType
+from exdbsql.schema.model.ddl_statements import AlterTable, CreateView, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.queries import parse_stored_query
 from exdbsql.schema.syntax.tree import walk
 
@@ -67,7 +69,21 @@ def level_2_feature(text: str, before: Dictionary) -> str | None:
                 return None  # It may become valid before its place in the log.
             raise
         return feature or "this form of the statement"
-    return "a nested JOIN without parentheses" if _has_nested_join(parse_ddl(text, before.types)[0]) else None
+    statement = parse_ddl(text, before.types)[0]
+    if _reads_converted_column(statement):
+        return "USING with a column whose type the same statement changes"
+    return "a nested JOIN without parentheses" if _has_nested_join(statement) else None
+
+
+def _reads_converted_column(statement: DdlStatement) -> bool:
+    """Level 1 accepts such a USING, but its nodes would give it the new value of the other column."""
+    converted: set[str] = set()
+    for action in statement.actions if isinstance(statement, AlterTable) else ():
+        if isinstance(action, SetType):
+            if action.using and converted.intersection(referenced_columns(action.using)) - {action.name}:
+                return True
+            converted.add(action.name)
+    return False
 
 
 def _has_nested_join(statement: DdlStatement) -> bool:

@@ -1,7 +1,7 @@
 """Builds the functions that convert rows for ALTER TABLE.
 
-A statement is split into single actions. Each maps columns by position from one definition to the next. Compiled
-defaults, USING expressions and generated columns supply new values.
+A statement is split into steps: single actions, or changes of type that read the same row. Each maps columns by position
+from one definition to the next. Compiled defaults, USING expressions and generated columns supply new values.
 
 The origin may call a function again at its commit, for rows that others have changed, so its values must depend only
 on the row. Volatile defaults and USING expressions become ordinary writes (:mod:`exdbsql.engine.ddl.new_columns`). A
@@ -20,6 +20,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.rebuilds import RowChange, has_labels_of
 from exdbsql.engine.txn.row_mapping import relabelled
+from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
@@ -34,21 +35,24 @@ _NO_TABLES: Final[dict[str, TableStore]] = {}
 
 
 def single_steps(before: Dictionary, statement: DdlStatement) -> Iterator[tuple[DdlStatement, Dictionary]]:
-    """The statement, taken apart into single actions, each with the dictionary that it makes; none where it does
-    nothing.
-    """
+    """The statement, taken apart into steps, each with the dictionary that it makes; none where it does nothing."""
     if not isinstance(statement, AlterTable) or len(statement.actions) < 2:
         made = before.with_ddl(statement)
         if made is not before:
             yield statement, made
         return
     made = before
-    for action in ordered(before, statement).actions:
-        step = replace(statement, actions=(action,))
+    for actions in in_steps(ordered(before, statement).actions):
+        step = replace(statement, actions=actions)
         after = made.with_ddl(step)
         if after is not made:
             made = replace(after, version=before.version + 1)
             yield step, made
+
+
+def type_changes(step: DdlStatement) -> list[SetType]:
+    """The actions of a step that changes the types of columns. Any other step has none."""
+    return [action for action in step.actions if isinstance(action, SetType)] if isinstance(step, AlterTable) else []
 
 
 def row_change(
@@ -126,9 +130,7 @@ def _relabelling(old: Table, new: Table, renamed: Mapping[str, str]) -> RowChang
 
 def _parts(statement: DdlStatement, old: Table, new: Table) -> list[tuple[str | int, SqlType]] | None:
     """Where the values of the new columns come from; None if the old ones stay as they are."""
-    action = statement.actions[0] if isinstance(statement, AlterTable) else None
-    if isinstance(action, SetType):
-        using = {action.name: action.using}
+    if using := {action.name: action.using for action in type_changes(statement)}:
         return [(using.get(c.name) or at, c.type) for at, c in enumerate(new.columns)]
     if len(old.columns) == len(new.columns):
         return None
@@ -187,8 +189,8 @@ def first_values(before: Dictionary, old: Table, made: Dictionary, new: Table) -
 
 
 def check_using(step: DdlStatement, before: Dictionary, made: Dictionary) -> None:
-    """Bind the conversion of a single step that changes the type of a column."""
-    if isinstance(step, AlterTable) and isinstance(step.actions[0], SetType):
+    """Bind the conversion of a step that changes the types of columns."""
+    if isinstance(step, AlterTable) and type_changes(step):
         row_change(step, before, before.tables[step.name], made, made.tables[step.name])
 
 

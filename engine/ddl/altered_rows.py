@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.ddl.alterations import first_values, row_change
+from exdbsql.engine.ddl.alterations import first_values, row_change, type_changes
 from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, only_renames, refuse_by_rows
 from exdbsql.engine.ddl.new_columns import (
     adding_value,
@@ -36,7 +36,6 @@ from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
-from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
@@ -49,7 +48,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Action:
-    """One action on one table.
+    """One action on one table, or several changes of type.
 
     Attributes:
         statement: the action.
@@ -70,19 +69,18 @@ class Action:
     def row_change(self, transaction: object = None) -> RowChange:
         """The compiled function that converts and validates a row. Unchanged rows still satisfy the earlier checks."""
         new = self.new
-        if isinstance(self.statement, AlterTable) and self.retyped_column is None and new.columns == self.old.columns:
+        if isinstance(self.statement, AlterTable) and not self.retyped_columns and new.columns == self.old.columns:
             earlier = set(self.old.checks)
             new = replace(new, checks=tuple(check for check in new.checks if check not in earlier))
         return row_change(self.statement, self.before, self.old, self.made, new, transaction)
 
     @property
-    def retyped_column(self) -> str | None:
-        """The column whose values ALTER COLUMN TYPE computes, or None."""
+    def retyped_columns(self) -> set[str]:
+        """The columns whose values ALTER COLUMN TYPE computes."""
         if not isinstance(self.statement, AlterTable) or self.statement.name != self.old.name:
-            return None
-        action = self.statement.actions[0]
-        is_computed = isinstance(action, SetType) and (action.using or action.type != self.old.column(action.name).type)
-        return action.name if isinstance(action, SetType) and is_computed else None
+            return set()
+        changes = type_changes(self.statement)
+        return {one.name for one in changes if one.using or one.type != self.old.column(one.name).type}
 
     @property
     def needs_rewrite(self) -> bool:
@@ -181,7 +179,7 @@ def write_all_rows(
 def _may_send_values(action: Action) -> bool:
     """Whether the results of a volatile expression can travel as computed values, which need unchanged keys."""
     key = action.old.primary_key
-    keeps_keys = key is None or action.retyped_column not in key.columns
+    keeps_keys = key is None or action.retyped_columns.isdisjoint(key.columns)
     return keeps_keys and action.is_shared and not action.rows_differ and active_overrides() is None
 
 
@@ -264,8 +262,8 @@ def _sources(action: Action) -> tuple[Source, ...]:
             for at, column in enumerate(new.columns)
         )
     if len(old.columns) == len(new.columns):
-        retyped = action.retyped_column
-        return tuple(Source(at, is_computed=column.name == retyped) for at, column in enumerate(new.columns))
+        retyped = action.retyped_columns
+        return tuple(Source(at, is_computed=column.name in retyped) for at, column in enumerate(new.columns))
     added = _added_sources(action) if len(new.columns) > len(old.columns) else {}
     return tuple(added[name] if name in added else Source(old.column_index(name)) for name in new.column_names)
 
@@ -300,13 +298,14 @@ def _may_reject_rows(action: Action, step: RowMapping) -> bool:
 
 def _reading_computed(action: Action, indexes: Iterable[IndexDef]) -> list[IndexDef]:
     """The existing indexes whose values an action may change. An added column is in none of them."""
-    if action.retyped_column is None:
+    retyped = action.retyped_columns
+    if not retyped:
         return list(indexes) if isinstance(action.statement, AlterType) else []
     has_generated = any(column.generated is not None for column in action.new.columns)
     return [
         index
         for index in indexes
-        if has_generated or not index.is_plain or any(column.name == action.retyped_column for column in index.columns)
+        if has_generated or not index.is_plain or any(column.name in retyped for column in index.columns)
     ]
 
 

@@ -9,6 +9,7 @@ A cluster rejects these actions on LOCAL and DISTRIBUTED tables, because no node
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.ddl.alterations import type_changes
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
@@ -17,7 +18,7 @@ from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
-from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction, SetType
+from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
@@ -42,10 +43,11 @@ def computes_values(statement: DdlStatement, before: Dictionary, old: Table) -> 
     """Whether one step of ALTER TABLE computes a column of `old` anew, by USING, as only a transaction can."""
     if not isinstance(statement, AlterTable) or statement.name != old.name:
         return False
-    action = statement.actions[0]
-    if not isinstance(action, SetType) or action.using is None:
-        return False
-    return old.column(action.name).type == action.type or compiler().change_is_volatile(before, old, action.using)
+    return any(
+        old.column(action.name).type == action.type or compiler().change_is_volatile(before, old, action.using)
+        for action in type_changes(statement)
+        if action.using is not None
+    )
 
 
 def refuse_computed_values(table: Table) -> DdlNotSupportedError:

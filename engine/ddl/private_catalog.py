@@ -134,14 +134,15 @@ def _check_new_references(transaction: "Transaction", catalog: PrivateCatalog, a
     """Rows that the transaction sees must fulfil new foreign keys, and those from or to a column with new values."""
     if only_renames(action.statement):
         return
-    store, column = catalog.store_of(action.new), action.retyped_column
+    store, columns = catalog.store_of(action.new), action.retyped_columns
     for reference in catalog.graph.outgoing.get(store, ()):
-        if reference.key.is_valid and (reference.key not in action.old.foreign_keys or column in reference.key.columns):
+        key = reference.key
+        if key.is_valid and (key not in action.old.foreign_keys or columns.intersection(key.columns)):
             _check_reference(transaction, catalog, reference)
             if action.new.id in catalog.altered:
                 catalog.altered[action.new.id].has_new_references = True
-    for reference in catalog.graph.incoming.get(store, ()) if column else ():
-        if reference.key.is_valid and column in reference.key.parent_columns:
+    for reference in catalog.graph.incoming.get(store, ()) if columns else ():
+        if reference.key.is_valid and columns.intersection(reference.key.parent_columns):
             _check_reference(transaction, catalog, reference)
 
 

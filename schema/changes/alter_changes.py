@@ -14,7 +14,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
-from exdbsql.schema.changes.action_order import in_valid_order
+from exdbsql.schema.changes.action_order import in_steps, in_valid_order
 from exdbsql.schema.changes.alter_rules import (
     column_of,
     indexes_using,
@@ -85,8 +85,8 @@ def ordered(dictionary: "Dictionary", stmt: AlterTable) -> AlterTable:
 
 def _with_actions(dictionary: "Dictionary", stmt: AlterTable) -> "Dictionary":
     made = dictionary
-    for action in stmt.actions:
-        made = _ACTIONS[type(action)](made, made.table(stmt.name), action)
+    for step in in_steps(stmt.actions):
+        made = _ACTIONS[type(step[0])](made, made.table(stmt.name), *step)
     return made if made is dictionary else replace(made, version=dictionary.version + 1)
 
 
@@ -257,7 +257,20 @@ def _with_column(table: Table, column: Column) -> Table:
     return replace(table, columns=tuple(column if c.name == column.name else c for c in table.columns))
 
 
-def _set_type(dictionary: "Dictionary", table: Table, action: SetType) -> "Dictionary":
+def _set_types(dictionary: "Dictionary", table: Table, *actions: SetType) -> "Dictionary":
+    made = table
+    for action in actions:
+        made = _with_column(made, _retyped_column(dictionary, table, action))
+    require_types(made, dictionary.types)
+    changed = with_table(dictionary, made)
+    for action in actions:
+        changed = alter_identity.with_sequence_type(changed, made, action.name)
+    for child in (changed.tables[table.name], *(child for child, _ in changed.referencing(table.name))):
+        complete_foreign_keys(child, changed)
+    return changed
+
+
+def _retyped_column(dictionary: "Dictionary", table: Table, action: SetType) -> Column:
     column = column_of(table, action.name)
     require_no_view_uses(dictionary, table.name, action.name)
     for other in table.columns:
@@ -273,12 +286,7 @@ def _set_type(dictionary: "Dictionary", table: Table, action: SetType) -> "Dicti
         check_expression(action.using, table.name, table.column_names, "transform expressions")
     if column.default is not None:
         default_expression(column.default, action.type)
-    made = _with_column(table, replace(column, type=action.type, domain=action.domain, collation=action.collation))
-    require_types(made, dictionary.types)
-    changed = alter_identity.with_sequence_type(with_table(dictionary, made), made, action.name)
-    for child in (changed.tables[table.name], *(child for child, _ in changed.referencing(table.name))):
-        complete_foreign_keys(child, changed)
-    return changed
+    return replace(column, type=action.type, domain=action.domain, collation=action.collation)
 
 
 def _set_default(dictionary: "Dictionary", table: Table, action: SetDefault) -> "Dictionary":
@@ -317,7 +325,7 @@ def _set_not_null(dictionary: "Dictionary", table: Table, action: SetNotNull) ->
     return with_table(dictionary, _with_column(table, replace(column, not_null=action.not_null)))
 
 
-_ACTIONS: dict[type[AlterAction], Callable[["Dictionary", Table, Any], "Dictionary"]] = {
+_ACTIONS: dict[type[AlterAction], Callable[..., "Dictionary"]] = {
     AddColumn: _add_column,
     AddConstraint: _add_constraint,
     UseIndex: _use_index,
@@ -328,7 +336,7 @@ _ACTIONS: dict[type[AlterAction], Callable[["Dictionary", Table, Any], "Dictiona
     RenameTable: alter_renames.rename_table,
     RenameColumn: alter_renames.rename_column,
     RenameConstraint: alter_renames.rename_constraint,
-    SetType: _set_type,
+    SetType: _set_types,
     SetDefault: _set_default,
     SetNotNull: _set_not_null,
     ValidateConstraint: _validate_constraint,

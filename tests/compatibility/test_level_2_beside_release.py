@@ -8,6 +8,7 @@ import released
 
 import exdbsql
 from exdbsql.cluster.replica.agreements import Agreements
+from exdbsql.database.database import Database as SessionDatabase
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.compat.rules import level_2_feature
 from exdbsql.engine.database import Database
@@ -122,6 +123,30 @@ def test_a_nested_join_is_applied_but_not_proposed():
     database = Database(dictionary)
     assert text_ddl.apply_statement(database, 1, "ddl1", text_ddl.marked(text.format("c"))).sqlstate == "42P01"
     assert text_ddl.apply_statement(database, 2, "ddl1", text_ddl.marked(text.format("a"))) is None
+
+
+def test_a_using_that_reads_a_converted_column_is_applied_but_not_proposed():
+    dictionary = Dictionary().with_all(parse_ddl("CREATE TABLE t (a int)"))
+    text = "ALTER TABLE t ADD b int DEFAULT 2, ALTER a TYPE bigint USING b, ALTER b TYPE text USING a"
+    assert "USING" in level_2_feature(text, dictionary)
+    assert level_2_feature("ALTER TABLE t ADD b int, ALTER a TYPE text, ALTER b TYPE text USING b", dictionary) is None
+
+
+def applied_at_level_1(setup, text):
+    """A connection to a database that has applied `text` as a log entry of level 1."""
+    engine = Database(Dictionary())
+    connection = SessionDatabase("test", engine).connect()
+    connection.autocommit = True
+    for statement in setup:
+        connection.execute(statement)
+    assert text_ddl.apply_statement(engine, engine.head[1] + 1, "ddl1", text_ddl.marked(text)) is None
+    return connection
+
+
+def test_logged_changes_of_type_run_one_by_one():
+    setup = "CREATE TABLE t (a int, b int)", "INSERT INTO t VALUES (1, 2)"
+    with applied_at_level_1(setup, "ALTER TABLE t ALTER a TYPE bigint USING b, ALTER b TYPE bigint USING a") as con:
+        assert con.execute("SELECT * FROM t").fetchall() == [(2, 2)]
 
 
 def test_an_invalid_statement_gets_its_own_error():

@@ -1,5 +1,6 @@
 """The effect that DDL had on definitions, sequences and foreign keys at level 1."""
 
+from collections.abc import Iterable
 from typing import Any
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
@@ -12,6 +13,7 @@ from exdbsql.schema.changes import action_order, alter_changes, alter_identity, 
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.view_dependencies import RelationChange, may_use_column
 from exdbsql.schema.model import sequences
+from exdbsql.schema.model.ddl_actions import AlterAction
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, DropTable
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Sequence
@@ -30,11 +32,17 @@ def _apply_ddl(current: AnyFunction, before: Dictionary, statement: DdlStatement
 
 
 @LEVEL_1.replaces(action_order.in_valid_order)
-def _in_written_order(current: AnyFunction, statement: AlterTable, apply_actions: AnyFunction) -> AlterTable:
-    is_reordered: bool = current(statement, apply_actions) is not statement
-    if is_reordered:
+def _in_written_order(_: AnyFunction, statement: AlterTable, apply_actions: AnyFunction) -> AlterTable:
+    is_invalid = len(statement.actions) > 1 and not action_order.is_valid(statement, apply_actions)
+    if is_invalid and action_order.is_valid(action_order.in_passes(statement), apply_actions):
         LEVEL_1.refuse("an action of ALTER TABLE that depends on a later one")
     return statement
+
+
+@LEVEL_1.replaces(action_order.in_steps)
+def _one_by_one(_: AnyFunction, actions: Iterable[AlterAction]) -> list[tuple[AlterAction, ...]]:
+    """A USING reads the results of earlier actions, and constraints are checked after each."""
+    return [(action,) for action in actions]
 
 
 @LEVEL_1.replaces(

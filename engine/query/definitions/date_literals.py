@@ -9,7 +9,7 @@ import re
 from contextlib import suppress
 from dataclasses import replace
 
-from exdbsql.engine.ddl.alterations import single_steps
+from exdbsql.engine.ddl.alterations import single_steps, type_changes
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.query.binder.definitions import check_view, new_expression
 from exdbsql.engine.query.definitions.expression_checks import check_definitions
@@ -190,7 +190,8 @@ def _bind(text: str, before: Dictionary) -> None:
             for name in before.views.changed_keys(made.views):
                 if (view := made.views.get(name)) is not None and before.views.get(name) != view:
                     check_view(view, made)
-            if isinstance(step, AlterTable) and isinstance(action := step.actions[0], SetType) and action.using:
-                parts = [(action.using, action.type)]
-                change_function(before.tables[step.name], Definitions(before, {}), parts, [action.name])
+            for action in type_changes(step):
+                if isinstance(step, AlterTable) and action.using:
+                    parts = [(action.using, action.type)]
+                    change_function(before.tables[step.name], Definitions(before, {}), parts, [action.name])
             before = made
