@@ -5,6 +5,7 @@ whole, so locking many rows costs a few set operations. The key `ALL` stands for
 
 Conflicting requests are granted in arrival order, unless that order would cause a deadlock. Row locks follow
 PostgreSQL, which takes them one by one: a waiting request delays later ones only on its keys before the first busy one.
+An AWAIT_WRITERS request is outside the queue, and waits only for the holders that it has found at first.
 
 An owner waits for one request at a time. A cycle is detected when a wait begins. The few cycles that form later, when
 a waiting request advances or a node reports its weak locks, are detected by `expire`.
@@ -15,6 +16,7 @@ from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.base.lock_modes import (
+    AWAIT_WRITERS,
     CONFLICTS,
     EXPLICIT,
     GUARDING,
@@ -71,6 +73,7 @@ class LockRequest:
     Attributes:
         order: the keys in the order in which the statement met them.
         reserved: while it waits for rows, the keys before the first busy one.
+        writers: for AWAIT_WRITERS, the owners that it still waits for, or None until all nodes have reported.
         waits: whether to queue. Otherwise a conflict gives BUSY.
         for_session: whether the lock outlasts the transaction.
         lease_s: the time after which the granted lock expires, or 0.
@@ -80,6 +83,7 @@ class LockRequest:
     blocker: Owner | None = None
     overtakes = is_overdue = False
     reserved: Collection[Hashable] = ()
+    writers: set[Owner] | None = None
     since = 0.0
     notify: Callable[[object], object]
 
@@ -113,6 +117,8 @@ class LockRequest:
     def queues_behind(self, other: "LockRequest") -> bool:
         """Whether an earlier request, which waits, must be granted first."""
         if other.space != self.space or not self.conflicts(other.mode, other.keys):
+            return False
+        if AWAIT_WRITERS in (self.mode, other.mode):
             return False
         are_rows = self.mode & (ROW_LOCKS | PROBE) and other.mode & (ROW_LOCKS | PROBE)
         return not are_rows or not self.keys.isdisjoint(other.reserved)
@@ -207,7 +213,7 @@ class LockTable:
     def grant(self, request: LockRequest) -> None:
         """Record a lock without checking for conflicts."""
         owner, space = request.owner, request.space
-        if request.mode == PROBE:
+        if request.mode & (PROBE | AWAIT_WRITERS):
             return
         hold = (owner, request.mode, request.for_session)
         self._owned.setdefault(owner, {})[space, hold] = None  # first, so that `release` cleans up after an interrupt
@@ -318,7 +324,8 @@ class LockTable:
 
     def _holders(self, request: LockRequest) -> list[Hold]:
         holds = self._held.get(request.space, {})
-        return [hold for hold, keys in holds.items() if hold[0] != request.owner and request.conflicts(hold[1], keys)]
+        found = [hold for hold, keys in holds.items() if hold[0] != request.owner and request.conflicts(hold[1], keys)]
+        return found if request.writers is None else [hold for hold in found if hold[0] in request.writers]
 
     def _ahead(self, request: LockRequest) -> list[LockRequest]:
         """The earlier requests that must be granted first."""
@@ -334,6 +341,8 @@ class LockTable:
     def _blocker(self, request: LockRequest) -> Owner | None:
         """An owner that the request waits for. Choosing the last in the queue makes a release examine one request."""
         ahead, holders = self._ahead(request) if self._waiting else [], self._holders(request)
+        if request.mode == AWAIT_WRITERS and all(hold[1] != UNREPORTED for hold in holders):
+            request.writers = {hold[0] for hold in holders}
         if (ahead or holders) and request.mode & ROW_LOCKS and len(request.keys) > 1:
             busy = [self._held[request.space][hold] for hold in holders] + [other.reserved for other in ahead]
             taken = set().union(*map(request.keys.intersection, busy))

@@ -73,6 +73,7 @@ class Builds:
         key: on the origin, the name of the commit's rehearsal, once that has begun.
         ahead: on the origin, the chunks of computed values that the log has already, by table id.
         segment: in a standalone database, the segment of the write-ahead log that has them.
+        keep_alive: on the origin, keeps the other nodes from discarding their builds during a long wait.
         on_close: what `close` calls.
         progress: the phase, and its rows done and in total. None while no work is running.
     """
@@ -84,6 +85,7 @@ class Builds:
         self.key = b""
         self.ahead: Mapping[int, list[bytes]] = {}
         self.segment = -1
+        self.keep_alive: Callable[[], None] = lambda: None
         self.on_close: list[Callable[[], object]] = []
         self.kept: list[_Kept] = []
         self.progress: tuple[str, int, int] | None = None

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Collection
 from typing import Final
 
-from exdbsql.engine.ddl.definition_changes import is_same_table
+from exdbsql.engine.ddl.definition_changes import checked_indexes, is_same_table
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, StorageSetting, ValidateConstraint
@@ -76,6 +76,13 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
 def is_concurrent(statement: DdlStatement) -> bool:
     """Whether a statement lets others write to the table that it changes. It takes none of the `implied_locks`."""
     return isinstance(statement, CreateIndex) and statement.concurrently
+
+
+def indexed_tables(before: Dictionary, made: Dictionary) -> dict[int, bool]:
+    """The ids of the existing tables that gain an index, each with whether a new index can reject a row."""
+    names = {made.indexes[name].table for name in before.indexes.changed_keys(made.indexes) if name in made.indexes}
+    pairs = [(before.table_by_id(made.tables[name].id), made.tables[name]) for name in sorted(names)]
+    return {new.id: checked_indexes(before, old) != checked_indexes(made, new) for old, new in pairs if old is not None}
 
 
 def _mode_of(action: AlterAction) -> int:

@@ -129,6 +129,9 @@ class CommandCoordination(Protocol):
     def lock_table(self, store: TableStore, mode: int, waits: bool) -> bool:
         """Lock a table, or return False."""
 
+    def await_writers(self, table_id: int) -> None:
+        """Wait for the transactions that are writing to a table. New writers do not wait."""
+
     def verify(self) -> None:
         """Raise an error if the session has lost a lock."""
 

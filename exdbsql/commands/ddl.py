@@ -8,7 +8,7 @@ from itertools import pairwise
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.create_table_like import create_table_like
 from exdbsql.commands.statement_cache import DdlText
-from exdbsql.engine.ddl.table_locks import implied_locks, is_concurrent, name_locks, named_locks
+from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent, name_locks, named_locks
 from exdbsql.engine.ddl.temporary import for_temporary, split_drop
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
 from exdbsql.engine.txn.transaction import Transaction
@@ -72,6 +72,8 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
         database.catch_up()  # the statement must see the definitions that other nodes have committed
     if session.coordination.waits:
         session.lock_tables(*_locks_of(session, ddl.statement))
+        if is_concurrent(ddl.statement):
+            _await_writers(session, ddl.statement)
     work = partial(_execute_alone, database, ddl) if is_alone else partial(_execute_in_block, ddl)
     session.perform(partial(_cancellably, session, work))
 
@@ -134,6 +136,17 @@ def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[in
             made = before.preview(statement)
             return ({} if is_concurrent(statement) else implied_locks(before, made)) | named, name_locks(before, made)
     return named, {}
+
+
+def _await_writers(session: CommandSession, statement: DdlStatement) -> None:
+    """Let the open writers of a table end before its index is built. An invalid statement does not wait."""
+    before = session.permanent_dictionary
+    try:
+        made = before.preview(statement)
+    except (Error, RecursionError):
+        return
+    for table_id in indexed_tables(before, made):
+        session.coordination.await_writers(table_id)
 
 
 def _names_public(text: str) -> bool:

@@ -70,8 +70,9 @@ def rehearse_commit(engine: Engine, transaction: Transaction, peers: Peers | Non
         rewritten = {change.table_id for change in resolved.tables if change.mapping is not None}
         written = {s.definition.id: writes for s, writes in changes_of(transaction) if s.definition.id in rewritten}
         announcement = None if peers is None else _announce(peers, builds, resolved, written)
-        keep_alive = announcement.keep_alive if announcement else lambda: None
-        rehearsal = Rehearsal(builds, engine.commit_lock, keep_alive, Pacing(engine))
+        if announcement is not None:
+            builds.keep_alive = announcement.keep_alive
+        rehearsal = Rehearsal(builds, engine.commit_lock, builds.keep_alive, Pacing(engine))
         rehearse(engine, resolved, written, rehearsal)
         rehearsal.catch_up()
         if announcement is not None:

@@ -11,7 +11,7 @@ from exdbsql.common.cancellation import BUSY
 from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.ddl.resolution import catch_up
-from exdbsql.engine.ddl.table_locks import implied_locks, is_concurrent
+from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent
 from exdbsql.engine.txn.catalogs import Step
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
@@ -220,6 +220,10 @@ class Committer:
         if catalog is not None:
             self._database.require_quorum()
             catch_up(self._engine, transaction, catalog)  # the table locks then stop writers only for the rest
+            if locks.waits and any(is_concurrent(step.statement) for step in catalog.steps):
+                for table_id, rejects_rows in indexed_tables(catalog.base, catalog.dictionary).items():
+                    if rejects_rows:
+                        locks.exclude_writers(transaction, table_id)
             is_unlocked = locks.waits or all(is_concurrent(step.statement) for step in catalog.steps)
             tables = () if is_unlocked else {*implied_locks(catalog.base, catalog.dictionary), *catalog.altered}
             locks.lock_catalog(tables)

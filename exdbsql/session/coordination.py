@@ -43,6 +43,10 @@ _CALLS: Final = -(2**63)
 
 _ADVISORY_MODES: Final = (modes.SHARE_LOCK, modes.EXCLUSIVE_LOCK)
 
+FIRST_EXCLUSION_S: Final = 0.05
+LONGEST_EXCLUSION_S: Final = 1.0
+"""How long `exclude_writers` lets new writers queue, in its first attempt and at most."""
+
 _ROW_MODES: Final = {
     modes.SHARE_LOCK: modes.SHARED,
     modes.SHARE_ROW_EXCLUSIVE_LOCK: modes.SHARED,
@@ -162,6 +166,43 @@ class SessionCoordination(SessionLocks):
         if mode in _ROW_MODES and not self.database.supports_level(TABLE_LOCKS):
             wanted += [(rows_of(store), [ALL], _ROW_MODES[mode], True) for store in stores if store.kind is REPLICATED]
         return self.acquire_all(wanted, waits=waits)
+
+    def await_writers(self, table_id: int) -> None:
+        """Wait for the transactions that are writing to a table, on all nodes. New writers do not wait."""
+        store = self._engine.tables_by_id.get(table_id)
+        if store is not None and self.database.supports_level(TABLE_LOCKS):
+            position = self.position
+            self._lock_tables([store], modes.AWAIT_WRITERS, True)
+            self._unlock_from(position)
+
+    def exclude_writers(self, transaction: Transaction, table_id: int) -> None:
+        """Take a SHARE lock without making writers queue behind a long transaction.
+
+        A request that is not granted soon is withdrawn. The next one follows when the current writers have ended.
+        """
+        store = self._engine.tables_by_id.get(table_id)
+        if store is None or not self.database.supports_level(TABLE_LOCKS):
+            return
+        patience_s = FIRST_EXCLUSION_S
+        self.while_waiting = None if transaction.builds is None else transaction.builds.keep_alive
+        try:
+            self.await_writers(table_id)
+            while not self._lock_within(store, modes.SHARE_LOCK, patience_s):
+                patience_s = min(2 * patience_s, LONGEST_EXCLUSION_S)
+                self.await_writers(table_id)
+        finally:
+            self.while_waiting = None
+
+    def _lock_within(self, store: TableStore, mode: int, timeout_s: float) -> bool:
+        setting, self.lock_timeout_s = self.lock_timeout_s, timeout_s
+        try:
+            return self._lock_tables([store], mode, True)
+        except OperationalError as error:
+            if error.sqlstate != sqlstate.LOCK_NOT_AVAILABLE:
+                raise
+            return False
+        finally:
+            self.lock_timeout_s = setting
 
     @property
     def has_read(self) -> bool:

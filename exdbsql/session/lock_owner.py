@@ -50,6 +50,7 @@ class LockOwner:
         weak: the weak table locks of the transaction's statements.
         contested: the tables on which weak locks must be requested.
         on_wait: called when a wait begins.
+        while_waiting: called repeatedly during a wait for a lock, or None.
         ended_by: the error with which the loss of a lock has ended the session, or None.
         lock_timeout_s, statement_timeout_s: the settings, or infinity.
     """
@@ -76,6 +77,7 @@ class LockOwner:
         self._holder = manager.weak.holders[self.owner] = WeakHolder(self.owner)
         self.weak, self.contested = self._holder.entries, manager.weak.contested
         self.on_wait: Callable[[], None] = lambda: None
+        self.while_waiting: Callable[[], None] | None = None
 
     def begin_statement(self) -> None:
         """Call this before a statement's first request."""
@@ -267,6 +269,8 @@ class LockOwner:
                     self.counters.deadlocks += 1
                     raise _deadlock(f"The transaction has waited {MIXED_WAIT_S:g} s for a row of a node-local table.")
                 locks.poll(request)
+                if self.while_waiting is not None:
+                    self.while_waiting()
         self._check_cancelled()
         if thread > 0:
             running.thread = thread

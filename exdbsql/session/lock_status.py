@@ -46,7 +46,7 @@ def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
             "locktype": lock_type(lock.space),
             "database": database_oid(session.coordination.database_name),
             "pid": session.activity.pid,
-            "mode": modes.NAMES.get(lock.mode, "ExclusiveLock"),
+            "mode": modes.NAMES.get(lock.mode, "ShareLock" if lock.mode == modes.AWAIT_WRITERS else "ExclusiveLock"),
             "granted": lock.granted,
             "fastpath": False,
             "waitstart": awaited and datetime.fromtimestamp(awaited[1], UTC),

@@ -52,6 +52,8 @@ COMMIT_DDL: Final = 1 << 21
 """An optimistic commit of DDL on a table."""
 UNREPORTED: Final = 1 << 22
 """Stands for the weak table locks that a node has yet to report."""
+AWAIT_WRITERS: Final = 1 << 23
+"""Waits for the transactions that are writing to a table. It admits new writers, and is never held."""
 
 ROW_STRENGTHS: Final = {"KEY SHARE": KEY_SHARE, "SHARE": SHARED, "NO KEY UPDATE": NO_KEY_UPDATE, "UPDATE": FOR_UPDATE}
 
@@ -75,10 +77,10 @@ def _at_least(weakest: int) -> int:
 ROW_LOCKS: Final = KEY_SHARE | SHARED | NO_KEY_UPDATE | FOR_UPDATE | UPDATED | REPLACED
 COMMITS: Final = COMMIT | COMMIT_REPLACE | COMMIT_REFERENCE
 
-STRONG: Final = _at_least(SHARE_LOCK) | COMMIT_DDL
+STRONG: Final = _at_least(SHARE_LOCK) | COMMIT_DDL | AWAIT_WRITERS
 """The table lock modes that conflict with a weak one."""
 
-EXPLICIT: Final = ROW_LOCKS | EXCLUSIVE | PROBE | OBJECT_LOCKS
+EXPLICIT: Final = ROW_LOCKS | EXCLUSIVE | PROBE | OBJECT_LOCKS | AWAIT_WRITERS
 """The modes that an application can hold or await for any length of time."""
 
 IMPLICIT: Final = PRIORITY | COMMITS | COMMIT_DDL
@@ -114,4 +116,4 @@ def _conflicts(mode: int) -> int:
     return found
 
 
-CONFLICTS: Final = {1 << bit: _conflicts(1 << bit) for bit in range(UNREPORTED.bit_length())}
+CONFLICTS: Final = {1 << bit: _conflicts(1 << bit) for bit in range(AWAIT_WRITERS.bit_length())}

@@ -5,7 +5,17 @@ import random
 import pytest
 
 from exdbsql.cluster.locks.table import ALL, BUSY, DEADLOCK, GRANTED, WAITING, LockRequest, LockTable
-from exdbsql.schema.base.lock_modes import COMMIT, CONFLICTS, EXCLUSIVE, PRIORITY, SHARED
+from exdbsql.schema.base.lock_modes import (
+    AWAIT_WRITERS,
+    COMMIT,
+    CONFLICTS,
+    EXCLUSIVE,
+    PRIORITY,
+    RELATIONS,
+    ROW_EXCLUSIVE_LOCK,
+    SHARED,
+    UNREPORTED,
+)
 
 SPACE = ("test",)
 
@@ -81,3 +91,18 @@ def test_random_requests_never_overlap_and_always_end():
             del table.outcomes[running[0]]
             table.release((0, running[0]))
         assert table.listing() == [], seed
+
+
+def test_a_wait_for_writers_neither_delays_nor_awaits_later_ones():
+    table, outcomes = LockTable(), []
+
+    def write(session):
+        return table.acquire(LockRequest((1, session), RELATIONS, {7}, ROW_EXCLUSIVE_LOCK))
+
+    table.grant(LockRequest((1, -1), RELATIONS, {7}, UNREPORTED))
+    table.acquire_all([LockRequest((0, 1), RELATIONS, {7}, AWAIT_WRITERS)], outcomes.append)
+    assert write(1) == GRANTED
+    table.release((1, -1))
+    assert (write(2), outcomes) == (GRANTED, [])
+    table.release((1, 1))
+    assert (outcomes, [lock.owner for lock in table.listing()]) == ([GRANTED], [(1, 2)])
