@@ -5,6 +5,7 @@ import socket
 import pytest
 
 import exdbsql
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, split_address
 from exdbsql.cluster.transport.exposure import exposure_warnings
 from exdbsql.cluster.transport.frames import AUTH, CONTROL, PING, REFUSED, WELCOME
@@ -16,7 +17,7 @@ from waiting import DEADLINE_S, eventually
 from ..host_clusters import cluster
 
 SECRET, OTHER = "a secret with \a and é", "another long secret"
-HELLO = Hello(1, 7, "", 1, 0, False, CONTROL, (("disk", False),), "CREATE TABLE t (k int)", ())
+HELLO = Hello(1, 7, "", 1, 0, False, CONTROL, (("disk", False),), "CREATE TABLE t (k int)", (), level=SUPPORTED_LEVEL)
 
 
 def receive(sock):
