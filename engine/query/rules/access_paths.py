@@ -136,7 +136,7 @@ def best_path(scan: Scan, conditions: Conditions, statistics: Statistics) -> Pat
         for path in paths
         if not (path.has_lists or path.is_whole_index) or used_rels(path.access) or path.cost < everything
     ]
-    return min(paths, key=lambda path: (path.cost, -len(path.used)), default=None)
+    return min(paths, key=lambda path: (path.cost, -len(path.used), -path.candidate.restrictions), default=None)
 
 
 def path_by(candidate: Candidate, scan: Scan, conditions: Conditions, statistics: Statistics) -> Path | None:

@@ -49,7 +49,7 @@ class Candidate:
     Attributes:
         unique: whether keys without NULLs are unique.
         predicate: the scan's filters that all indexed rows satisfy.
-        is_partial: whether the index is partial.
+        restrictions: the number of conditions in the WHERE clause of a partial index.
         entries: the estimated number of distinct keys, if column statistics cannot supply it.
     """
 
@@ -57,8 +57,13 @@ class Candidate:
     keys: tuple[KeyPart, ...]
     unique: bool
     predicate: tuple[Expr, ...] = ()
-    is_partial: bool = False
+    restrictions: int = 0
     entries: float | None = None
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether the index lacks rows."""
+        return self.restrictions > 0
 
     @property
     def positions(self) -> tuple[int, ...]:
@@ -120,7 +125,8 @@ def _computed(
         else:
             parts.append(KeyPart(part, column.descending, nulls_first, _comparison(statistics, scan.rel, own, within)))
     entries = statistics.entries(scan.table, index.name)
-    return Candidate(index.name, tuple(parts), bound.unique, tuple(predicate), index.where is not None, entries)
+    restrictions = 0 if index.where is None else max(1, len(bound.where))
+    return Candidate(index.name, tuple(parts), bound.unique, tuple(predicate), restrictions, entries)
 
 
 def _comparison(
