@@ -315,7 +315,7 @@ def _build_for_commit(action: Action, transaction: "Transaction", origin: TableS
     if len(origin.rows) > FEW_ROWS and active_overrides() is None and not only_renames(action.statement):
         wanted |= set(action.made.indexes_of(action.new.name)) - set(action.before.indexes_of(action.old.name))
     for index in sorted(wanted, key=lambda index: index.name) if origin.rows else ():
-        build_index(origin, index, action.made, builder=transaction.rehearsal())
+        build_index(origin, index, action.made, may_fail=not action.rows_differ, builder=transaction.rehearsal())
 
 
 def _verify_indexes(action: Action, transaction: "Transaction", rows: dict[Key, Row], indexes: list[IndexDef]) -> None:
@@ -324,7 +324,8 @@ def _verify_indexes(action: Action, transaction: "Transaction", rows: dict[Key, 
         store = TableStore(action.new, 0)
         store.rows = rows
         for index in indexes:
-            build_index(store, index, action.made, builder=Builder(transaction.own_builds()))
+            builder = Builder(transaction.own_builds())
+            build_index(store, index, action.made, may_fail=not action.rows_differ, builder=builder)
 
 
 def move_writes(
