@@ -2,15 +2,16 @@
 
 from collections import Counter
 from collections.abc import Collection
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes, is_same_table
+from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema.base import lock_modes as modes
-from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, StorageSetting, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
-    AlterSequence,
     AlterTable,
     CreateIndex,
     CreateView,
@@ -65,9 +66,6 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
             names, mode = [dictionary.indexes[name].table], modes.SHARE_LOCK
         case CreateView(view=view):
             names, mode = list(read_relations(view.query)), modes.ACCESS_SHARE_LOCK
-        case AlterSequence(name=name) if name in dictionary.sequences and statement.options.restart:
-            owner = dictionary.sequences[name].owned_by  # inserts into that table take its values
-            names, mode = [] if owner is None else [owner[0]], modes.SHARE_ROW_EXCLUSIVE_LOCK
         case _:
             return {}
     return {dictionary.tables[name].id: mode for name in names if name in dictionary.tables}
@@ -110,6 +108,20 @@ def implied_locks(before: Dictionary, made: Dictionary) -> dict[int, int]:
             for parent in parents:
                 if parent < before.next_table_id:
                     locks[parent] = max(locks.get(parent, 0), mode)
+    return locks
+
+
+def sequence_locks(before: Dictionary, made: Dictionary, statement: DdlStatement) -> dict[int, int]:
+    """The lock modes by id for the sequences that DDL restarts, alters or drops. They make nextval and setval wait."""
+    steps = [statement]
+    if isinstance(statement, AlterTable):
+        steps = [replace(statement, actions=(action,)) for action in statement.actions]
+    locks = {one: modes.SHARE_ROW_EXCLUSIVE_LOCK for step in steps for one in restarted_by(step, made)}
+    for old, new in changed_sequences(before, made):
+        if old is not None and new is None:
+            locks[old.id] = modes.ACCESS_EXCLUSIVE_LOCK
+        elif old is not None and new is not None and replace(old, owned_by=new.owned_by) != new:
+            locks[old.id] = modes.SHARE_ROW_EXCLUSIVE_LOCK
     return locks
 
 

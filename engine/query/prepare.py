@@ -50,7 +50,7 @@ from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.short_statements import is_index_read, is_short, sequence_demand
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_SHARE_LOCK, TableLocks
+from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.changes.view_dependencies import register_resolver
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
@@ -502,6 +502,8 @@ def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], 
         for assigned, deletes in _effects(change):
             names = None if assigned is None else [table.columns[at].name for at in assigned]
             locks |= locks_of_change(dictionary, table, names, deletes=deletes)
+    if dictionary.sequences:  # short forms take their values without `Sequences.next`, which locks for the others
+        locks |= {(sequence.id, ROW_EXCLUSIVE_LOCK) for sequence in sequence_demand(bound, dictionary)}
     stronger = {table for table, _ in locks}
     locks |= {(table.id, ACCESS_SHARE_LOCK) for table in read if table.id not in stronger}
     return frozenset(lock for lock in locks if lock[0] > 0)  # temporary tables have negative ids

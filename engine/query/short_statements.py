@@ -47,6 +47,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update
 from exdbsql.engine.query.rules.index_conditions import is_null_value
+from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Sequence
 
@@ -111,7 +112,7 @@ def _sequence_of(call: Call, dictionary: Dictionary) -> Sequence | None:
     """The sequence of a call of nextval with a constant name."""
     match call:
         case Call(name="nextval", args=(Const(value=str(name)),)):
-            return dictionary.sequences.get(name[1:-1].replace('""', '"') if name.startswith('"') else name)
+            return dictionary.sequences.get(plain_name(name))
     return None
 
 

@@ -147,7 +147,7 @@ def check_replaced_tables(transaction: Transaction) -> None:
     """Raise ConflictError if one of `Transaction.replaced_tables` has changed since it was read or locked."""
     for store, version in transaction.replaced_tables().items():
         if store.dropped or store.changed_at > version:
-            raise constraints.changed_source_conflict(store.name)
+            raise constraints.changed_source_conflict(store.name, takes_locks=transaction.takes_locks)
 
 
 def with_replaced_tables(reads: ReadSet, transaction: Transaction) -> ReadSet:

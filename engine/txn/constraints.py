@@ -135,11 +135,12 @@ def altered_table_conflict(name: str) -> ConflictError:
     )
 
 
-def changed_source_conflict(name: str) -> ConflictError:
+def changed_source_conflict(name: str, *, takes_locks: bool = False) -> ConflictError:
     """A table changed after a transaction read it, and the transaction empties, rewrites or drops it."""
+    remedy = "begin it with LOCK TABLE" if takes_locks else "use SET row_locks = wait"
     return ConflictError(
         f"another transaction changed table {name}, which this transaction has read and then altered, emptied or dropped",
-        hint="Run the transaction again, or use SET row_locks = wait.",
+        hint=f"Run the transaction again, or {remedy}.",
         table=name,
     )
 

@@ -31,6 +31,9 @@ class RowLocker(Protocol):
     def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
         """Lock all the rows without waiting, or return False and lock none. `skips` means SKIP LOCKED."""
 
+    def lock_sequence(self, sequence_id: int) -> None:
+        """With waiting locks, wait for uncommitted DDL on a sequence."""
+
     def share(self, transaction: "Transaction", store: TableStore, keys: Collection[Key]) -> None:
         """Require that the rows stay unchanged until the commit."""
 

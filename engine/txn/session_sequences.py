@@ -202,7 +202,7 @@ class Sequences:
             OperationalError: 25006, the transaction is read-only.
             DataError: 2200H, the sequence is at its end.
         """
-        sequence = self._find(name)
+        sequence = self._find_locked(name)
         database, transaction = self._database, self._transaction
         if transaction.is_read_only:
             self._check_writable("nextval", sequence)
@@ -260,7 +260,7 @@ class Sequences:
 
     def set(self, name: str, value: int, is_called: bool = True) -> int:
         """setval; DataError 22003 for a value outside of the sequence's bounds."""
-        sequence = self._find(name)
+        sequence = self._find_locked(name)
         self._check_writable("setval", sequence)
         self._require(sequence, "UPDATE")
         upcoming = after_value(sequence, value, is_called=is_called)
@@ -299,6 +299,17 @@ class Sequences:
             raise OperationalError(
                 f"cannot execute {what}() in a read-only transaction", sqlstate=READ_ONLY_SQL_TRANSACTION
             )
+
+    def _find_locked(self, text: str) -> Sequence:
+        """Find a sequence, and lock it if others can see it. DDL may have changed it by the end of a wait."""
+        locker = self._transaction.given_values.locker
+        while True:
+            dictionary, catalog = self._database.dictionary, self._transaction.catalog
+            sequence = self._find(text)
+            if locker is not None and sequence.id > 0 and (catalog is None or sequence.id < catalog.base.next_table_id):
+                locker.lock_sequence(sequence.id)
+            if self._database.dictionary is dictionary:
+                return sequence
 
     def _find(self, text: str) -> Sequence:
         catalog, temporary = self._transaction.catalog, self._transaction.temporary

@@ -8,7 +8,14 @@ from itertools import pairwise
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.create_table_like import create_table_like
 from exdbsql.commands.statement_cache import DdlText
-from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent, name_locks, named_locks
+from exdbsql.engine.ddl.table_locks import (
+    implied_locks,
+    indexed_tables,
+    is_concurrent,
+    name_locks,
+    named_locks,
+    sequence_locks,
+)
 from exdbsql.engine.ddl.temporary import for_temporary, split_drop
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
 from exdbsql.engine.txn.transaction import Transaction
@@ -128,13 +135,14 @@ def _drop_both_sorts(session: CommandSession, database: CommandDatabase, tempora
 
 
 def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[int, int], dict[str, int]]:
-    """The table locks of a statement, and its locks on names. An invalid one may be valid after the wait."""
+    """The locks of a statement on tables and sequences, and locks on names. An invalid one may be valid after the wait."""
     before = session.permanent_dictionary
     named = named_locks(before, statement)
     if session.coordination.meets_locks:
         with suppress(Error, RecursionError):
             made = before.preview(statement)
-            return ({} if is_concurrent(statement) else implied_locks(before, made)) | named, name_locks(before, made)
+            implied = {} if is_concurrent(statement) else implied_locks(before, made)
+            return implied | named | sequence_locks(before, made, statement), name_locks(before, made)
     return named, {}
 
 

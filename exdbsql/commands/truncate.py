@@ -46,7 +46,10 @@ def truncate(session: CommandSession, database: CommandDatabase, statement: Trun
     is_replicated = any(store.kind is TableKind.REPLICATED for store in stores)
     if is_replicated and session.coordination.waits:
         database.require_quorum()
-    session.lock_tables({store.definition.id: ACCESS_EXCLUSIVE_LOCK for store in stores})
+    locked = [store.definition.id for store in stores]
+    if statement.restart:
+        locked += [one.id for store in stores for one in session.dictionary.sequences_of(store.name)]
+    session.lock_tables(dict.fromkeys(locked, ACCESS_EXCLUSIVE_LOCK))
     session.perform(partial(_empty, session, statement, [store.name for store in stores]), replicated=is_replicated)
 
 

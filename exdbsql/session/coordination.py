@@ -146,11 +146,13 @@ class SessionCoordination(SessionLocks):
         return self._lock_tables([store], mode, waits)
 
     def lock_tables(self, wanted: Mapping[int, int], names: Mapping[str, int]) -> None:
-        """Wait for the table locks of a statement, by table id, and for its locks on names."""
+        """Wait for the locks of a statement on tables, then on sequences, both by id, and then on names."""
         self.begin_statement()
         tables = self._engine.tables_by_id
         for mode in sorted(set(wanted.values()), reverse=True):
             self._lock_tables([tables[one] for one in wanted if wanted[one] == mode and one in tables], mode, True)
+        sequences = sorted(one for one in wanted if one not in tables and self._is_sequence(one))
+        self.acquire_all([(modes.RELATIONS, [one], wanted[one], True) for one in sequences])
         self.acquire_all([(modes.CATALOG, [name], mode, True) for name, mode in sorted(names.items())])
 
     def _lock_tables(self, stores: list[TableStore], mode: int, waits: bool) -> bool:

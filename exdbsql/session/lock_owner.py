@@ -58,7 +58,7 @@ class LockOwner:
     # Every statement with waiting locks reads these attributes, and slots are faster than a large dictionary.
     __slots__ = ("__dict__", "_holder", "_local", "_thin", "_used", "active", "contested", "counters", "weak")
 
-    def __init__(self, manager: LockManager, running: Cancellation) -> None:
+    def __init__(self, manager: LockManager, running: Cancellation, is_sequence: Callable[[int], bool]) -> None:
         self.manager = manager
         self.owner = manager.new_owner()
         self.active = False
@@ -66,7 +66,7 @@ class LockOwner:
         self.awaited: tuple[LockRequest, float] | None = None
         self.ended_by: Error | None = None
         self.lock_timeout_s = self.statement_timeout_s = inf
-        self._running = running
+        self._running, self._is_sequence = running, is_sequence
         self._is_cancelled = False
         self._statement_ends = inf
         self._journal: list[tuple[Locks, LockRequest]] = []
@@ -100,7 +100,19 @@ class LockOwner:
         if not self.contested:
             return True
         self.begin_statement()
-        for request, cluster_wide in self.manager.weak.to_request(self._holder, wanted):
+        tables = frozenset(lock for lock in wanted if not self._is_sequence(lock[0]))
+        if tables != wanted and (requests := self.manager.weak.to_request(self._holder, tables)):
+            # The holder of a table may go on to alter its sequence, so the statement must wait without that lock.
+            self.weak[tables] = None
+            del self.weak[wanted]
+            self._unlock_weak_from(len(self.weak))
+            if not self._request_weak(requests):
+                return False
+            self.weak[wanted] = None
+        return self._request_weak(self.manager.weak.to_request(self._holder, wanted))
+
+    def _request_weak(self, requests: Iterable[tuple[LockRequest, bool]]) -> bool:
+        for request, cluster_wide in requests:
             locks = (cluster_wide and self.manager.cluster) or self._local
             self._used.add(locks)
             with suppress(ClusterError):

@@ -58,8 +58,9 @@ def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
         elif isinstance(lock.key, tuple):
             high, low = lock.key if len(lock.key) == 2 else divmod(lock.key[0], 2**32)
             row |= {"classid": high % 2**32, "objid": low % 2**32, "objsubid": len(lock.key)}
-        if isinstance(table_id, int) and (store := database.engine.tables_by_id.get(table_id)) is not None:
-            row["relation"] = class_oid(store.name)
+        if isinstance(table_id, int):
+            relation = database.engine.tables_by_id.get(table_id) or database.engine.dictionary.sequence_by_id(table_id)
+            row["relation"] = None if relation is None else class_oid(relation.name)
         rows.append(tuple(row.get(name) for name, _ in LOCK_COLUMNS))
     return list(dict.fromkeys(rows))
 

@@ -14,6 +14,7 @@ import weakref
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Sequence
 from contextlib import suppress
+from functools import lru_cache
 from math import inf
 from time import monotonic
 from typing import Any, Final
@@ -90,7 +91,7 @@ class SessionLocks(LockOwner):
     def __init__(
         self, manager: LockManager, engine: Engine, running: Cancellation, notifications: SessionNotifications
     ) -> None:
-        super().__init__(manager, running)
+        super().__init__(manager, running, lambda one: engine.dictionary.sequence_by_id(one) is not None)
         self.notifications = notifications
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self._counted: weakref.ref[ConflictError] | None = None
@@ -297,6 +298,11 @@ class SessionLocks(LockOwner):
             transaction.needs.has_claims = True
         return True
 
+    def lock_sequence(self, sequence_id: int) -> None:
+        """With waiting locks, wait for uncommitted DDL on a sequence, and delay later DDL until the transaction ends."""
+        if self.waits and (wanted := _use_of_sequence(sequence_id)) not in self.weak:
+            self.lock_weakly(wanted)
+
     def share(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
         """Require that selected rows stay unchanged until the commit."""
         own = transaction.by_table[store].writes if store in transaction.by_table else ()
@@ -450,6 +456,11 @@ class SessionLocks(LockOwner):
         if not self._has_lost:
             self.losses = None
             self.active = False
+
+
+@lru_cache(1024)
+def _use_of_sequence(sequence_id: int) -> modes.TableLocks:
+    return frozenset([(sequence_id, modes.ROW_EXCLUSIVE_LOCK)])
 
 
 def _size(needs: LockNeeds) -> int:

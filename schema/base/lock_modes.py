@@ -3,7 +3,7 @@
 from typing import Final
 
 RELATIONS: Final = ("relation",)
-"""The lock space whose keys are table ids."""
+"""The lock space whose keys are the ids of tables and sequences."""
 
 ADVISORY: Final = "advisory"
 """With the name of a database, the lock space of its advisory locks."""
