@@ -20,6 +20,8 @@ from exdbsql.engine.compat.text_changes import prepare_statements
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl import ddl_commits
 from exdbsql.engine.ddl.definitions import SchemaChange, install_schema_change
+from exdbsql.engine.ddl.in_doubt_commits import holder_of_rows, reserved_again
+from exdbsql.engine.ddl.node_local_rows import UNKNOWN_TABLE
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.foreign_key_checks import Written
@@ -33,7 +35,7 @@ from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.types import codec
 
 STATEMENT: Final = "ddl"
@@ -172,19 +174,29 @@ def replay_record(database: Database, texts: Sequence[str], moved: Iterable[Any]
     under_rules_of(texts, _install, database, change, _positions(moved))
 
 
-def prepare_again(database: Database, texts: Sequence[str], written: Written) -> PreparedCommit | None:
-    """Like :func:`exdbsql.engine.ddl.ddl_commits.prepare_with_ddl_again`, for a commit that was proposed as text."""
+def prepare_again(database: Database, texts: Sequence[str], written: Written) -> PreparedCommit:
+    """Like :func:`exdbsql.engine.ddl.in_doubt_commits.prepare_with_ddl_again`, for a commit that was proposed as text."""
     base = database.dictionary
     try:
         made = base.with_all(_statements(database, texts))
     except Error:
-        return None
+        return _despite_conflict(database, texts, written)
     if any(made.table_by_id(table_id) is None for table_id in written):
-        return None
+        return _despite_conflict(database, texts, written)
     stores = {table.id: _without_rows(database, made, table) for table in made.tables.values()}
     links = relinked(NO_LINKS, made, [(None, table) for table in made.tables.values()], lambda table: stores[table.id])
     definitions = DefinitionChange(None, base, made, (), tuple(texts))
-    return ddl_commits.reserved_again(definitions, [(stores[one], rows) for one, rows in written.items()], links)
+    return reserved_again(definitions, [(stores[one], rows) for one, rows in written.items()], links)
+
+
+def _despite_conflict(database: Database, texts: Sequence[str], written: Written) -> PreparedCommit:
+    """Keep the rows by table id alone, because statements that fail now do not tell their definitions."""
+    base, committed = database.dictionary, database.tables_by_id
+    local = [
+        (holder_of_rows(Table(one, UNKNOWN_TABLE, TableKind.LOCAL, ()), committed.get(one)), rows)
+        for one, rows in written.items()
+    ]
+    return reserved_again(DefinitionChange(None, base, base, (), tuple(texts)), local, NO_LINKS)
 
 
 def _without_rows(database: Database, made: Dictionary, table: Table) -> TableStore:

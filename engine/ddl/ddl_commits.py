@@ -10,7 +10,7 @@ concurrent write to it aborts the transaction (`Transaction.replaced_tables`).
 
 import contextlib
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
@@ -26,7 +26,7 @@ from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.certification import REWRITTEN, WINDOW, CertificationHistory, certify, too_old
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.ddl_parts import without_parts
-from exdbsql.engine.txn.foreign_key_checks import Written, links_to_recheck
+from exdbsql.engine.txn.foreign_key_checks import links_to_recheck
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -221,37 +221,6 @@ def _check_growth(database: EngineState, catalog: PrivateCatalog, changes: Chang
     before, after = [*dropped, *(one.origin for one in rewritten)], [one.filled() for one in rewritten]
     with database.commit_lock:
         database.check_rewrite(before, after, changes)
-
-
-def prepare_with_ddl_again(database: EngineState, resolved: ResolvedDdl, written: Written) -> PreparedCommit | None:
-    """Restore the reservations of `prepare_with_ddl` after a restart. The caller holds the commit lock.
-
-    Args:
-        database: where the outcome is still to come.
-        resolved: the DDL.
-        written: the transaction's changes to node-local tables, by the ids that it gave them.
-
-    Returns:
-        None if others have changed the same definitions first, so that the commit is aborted.
-    """
-    try:
-        schema_change = prepare_schema_change(database, resolved, {}, lambda table: False)
-    except Error:
-        return None
-    ids, stores = schema_change.ids, schema_change.stores
-    tables = {one: stores[ids.get(one, one)] for one in written if ids.get(one, one) in stores}
-    definitions = DefinitionChange(resolved, database.dictionary, schema_change.made, ids.keys())
-    prepared = reserved_again(definitions, [(tables[one], written[one]) for one in tables], schema_change.links)
-    for one in tables.keys() & ids.keys():  # the entry decides their final ids
-        tables[one].definition = replace(tables[one].definition, id=one)
-    return prepared
-
-
-def reserved_again(definitions: DefinitionChange, local: Changes, links: ForeignKeyGraph) -> PreparedCommit:
-    """An in-doubt commit with DDL, which holds its reservations again."""
-    prepared = PreparedCommit(WriteSet(0, ()), local, definitions=definitions)
-    prepared.reserved_in = commits.reserve(local, prepared, links)
-    return prepared
 
 
 # On every node

@@ -19,7 +19,7 @@ import hashlib
 import logging
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.ddl.alterations import change_by_names, with_types_of
 from exdbsql.engine.ddl.definition_changes import needs_rebuild, refuse_by_rows
@@ -35,6 +35,9 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("exdbsql.engine")
 
+UNKNOWN_TABLE: Final = ""
+"""The name of a table of which an in-doubt commit knows only the id. Its rows cannot follow other definitions."""
+
 
 def followed(
     store: "TableStore", before: Dictionary, table: Table, made: Dictionary, version: int
@@ -44,6 +47,8 @@ def followed(
     It is `store` itself where the rows stay as they are.
     """
     old = store.definition
+    if old.name == UNKNOWN_TABLE:
+        return None
     try:
         if not _can_follow(old, before, table, made, set()):
             return None

@@ -6,8 +6,8 @@ from typing import Any
 
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database
-from exdbsql.engine.ddl.ddl_commits import prepare_with_ddl_again
 from exdbsql.engine.ddl.definitions import install_schema_change
+from exdbsql.engine.ddl.in_doubt_commits import prepare_with_ddl_again
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.empty_stack import with_room
@@ -58,15 +58,12 @@ class Replay:
                 f"cannot apply a log record: {type(problem).__name__} {problem}", sqlstate=DATA_CORRUPTED
             ) from problem
 
-    def prepare(self, changes: Sequence[Any], ddl: bytes | Sequence[str] = ()) -> PreparedCommit | None:
+    def prepare(self, changes: Sequence[Any], ddl: bytes | Sequence[str] = ()) -> PreparedCommit:
         """Restore the reservations of an in-doubt commit.
 
         Args:
             changes: what it changes of node-local tables.
             ddl: its DDL, resolved or as statements; the changes are of tables as that makes them.
-
-        Returns:
-            None if its DDL does not fit: others have changed the definitions first, so it is aborted.
         """
         database = self._database
         with database.commit_lock:

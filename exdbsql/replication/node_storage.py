@@ -288,9 +288,7 @@ class NodeStorage:
         if kind == "prepared":
             token, *of_it = parts
             self._replication.drop(token)  # a checkpoint may have repeated it
-            prepared = Replay(self.engine).prepare(*of_it)
-            if prepared is not None:
-                self._replication.expect(token, prepared)
+            self._replication.expect(token, Replay(self.engine).prepare(*of_it))
         elif kind == "dropped":
             self._replication.drop(parts[0])
         elif kind == "joined":

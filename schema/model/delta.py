@@ -107,6 +107,11 @@ def apply_deltas(dictionary: Dictionary, deltas: Iterable[Delta]) -> list[Applie
     return results
 
 
+def force_delta(dictionary: Dictionary, delta: Delta) -> Dictionary:
+    """Write a delta despite its preconditions. The result can be inconsistent, and must not be installed."""
+    return _written(dictionary, delta, {number: dictionary.next_table_id + i for i, number in enumerate(delta.ids)}, {})
+
+
 def _written(dictionary: Dictionary, delta: Delta, ids: Mapping[int, int], role_ids: Mapping[int, int]) -> Dictionary:
     values: dict[Entry, Any] = {}
     for part, key, value, _ in delta.writes:

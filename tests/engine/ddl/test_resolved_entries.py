@@ -2,11 +2,13 @@
 
 import pytest
 
+from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import changes_to_wire
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProtocolError
+from exdbsql.schema.types import codec
 from logged_ddl import apply_prepared, execute_ddl
 
 SCHEMA = """
@@ -179,6 +181,67 @@ def test_local_rows_in_doubt_reach_their_table_under_another_id(cluster, arrival
     else:
         origin.import_replicated(other.export_replicated(), [lost])
     assert (origin.tables["mine"].rows, origin.tables["theirs"].rows) == ({1: (1,)}, {})
+
+
+def after_restart(origin, prepared, ddl):
+    """Restore a commit from its record twice, because a checkpoint writes the record again."""
+    for _ in range(2):
+        record = changes_to_wire(prepared.kept_changes)
+        origin.abort_prepared(prepared)
+        prepared = Replay(origin).prepare(record, ddl)
+    return prepared
+
+
+@pytest.mark.parametrize("arrival", ["entry", "snapshot"])
+@pytest.mark.parametrize(
+    ("conflict", "undo"),
+    [
+        ("CREATE LOCAL TABLE mine (other text)", "DROP TABLE mine"),
+        ("ALTER TABLE wider ADD n text; CREATE INDEX ON wider (n)", "ALTER TABLE wider DROP n"),
+        ("ALTER TABLE wider RENAME TO away", "ALTER TABLE away RENAME TO wider"),
+    ],
+)
+def test_local_rows_in_doubt_outlast_a_conflict_that_disappears(cluster, conflict, undo, arrival):
+    origin, other = cluster.nodes
+    cluster.commit(
+        cluster.begin("CREATE LOCAL TABLE kept (id int PRIMARY KEY); CREATE LOCAL TABLE wider (id int PRIMARY KEY)")
+    )
+    ddl = "CREATE LOCAL TABLE mine (id int PRIMARY KEY REFERENCES kept); ALTER TABLE wider ADD v int"
+    _, lost = cluster.prepare(cluster.begin(ddl, kept={1: (1,)}, mine={1: (1,)}, wider={1: (1, 5)}))
+    cluster.commit(cluster.begin(conflict, 1))
+    restored = after_restart(origin, lost, lost.definitions.resolved.to_bytes())
+    with pytest.raises(ConflictError):
+        cluster.begin(kept={1: (1,)}).commit()
+    cluster.commit(cluster.begin(undo, 1))
+    position = origin.applied_position + 1
+    assert apply_prepared(other, position, lost) is None
+    if arrival == "entry":
+        assert apply_prepared(origin, position, restored, is_origin=True) is None
+    else:
+        origin.import_replicated(other.export_replicated(), [restored])
+    assert [origin.tables[name].rows for name in ("kept", "mine", "wider")] == [{1: (1,)}, {1: (1,)}, {1: (1, 5)}]
+
+
+def test_local_rows_in_doubt_are_dropped_if_the_conflict_stays(cluster):
+    origin, _ = cluster.nodes
+    cluster.commit(cluster.begin("CREATE LOCAL TABLE kept (id int PRIMARY KEY, v int)"))
+    _, lost = cluster.prepare(cluster.begin("CREATE INDEX i ON t (v)", kept={1: (1, 1)}))
+    cluster.commit(cluster.begin("CREATE INDEX i ON child (parent)", 1))
+    restored = after_restart(origin, lost, lost.definitions.resolved.to_bytes())
+    assert isinstance(cluster.order((origin, restored)), ConflictError)
+    assert not origin.tables["kept"].rows and not origin.tables["kept"].reserved
+
+
+def test_local_rows_of_ddl_as_text_outlast_a_conflict_that_disappears(cluster):
+    origin, _ = cluster.nodes
+    ddl = "CREATE LOCAL TABLE mine (id int PRIMARY KEY)"
+    _, lost = cluster.prepare(cluster.begin(ddl, mine={1: (1,)}))
+    _, _, *parts = codec.unpack(text_ddl.text_command(b"", lost))
+    cluster.commit(cluster.begin("CREATE INDEX mine ON t (v)", 1))
+    restored = after_restart(origin, lost, [ddl])
+    cluster.commit(cluster.begin("DROP INDEX mine", 1))
+    assert text_ddl.read_entry(origin, origin.applied_position + 1, 0, parts)(restored) is None
+    assert origin.tables["mine"].rows == {1: (1,)}
 
 
 def test_a_truncated_entry_is_refused(cluster):
