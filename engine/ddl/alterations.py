@@ -5,7 +5,7 @@ from one definition to the next. Compiled defaults, USING expressions and genera
 
 The origin may call a function again at its commit, for rows that others have changed, so its values must depend only
 on the row. Volatile defaults and USING expressions become ordinary writes (:mod:`exdbsql.engine.ddl.new_columns`). A
-volatile CHECK such as ``expires > now()`` is evaluated only by the statement that adds it.
+volatile CHECK such as ``expires > now()`` is evaluated only by a statement that adds it or converts its columns.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -13,6 +13,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from exdbsql.engine.ddl.definition_changes import only_renames
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
@@ -20,15 +21,18 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.rebuilds import RowChange, has_labels_of
 from exdbsql.engine.txn.row_mapping import relabelled
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded, expanded_column
+from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY
+from exdbsql.schema.values import date_style
+from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY, DateStyle
 
 _NO_TABLES: Final[dict[str, TableStore]] = {}
 """No expression of a definition reads a table."""
@@ -55,6 +59,12 @@ def type_changes(step: DdlStatement) -> list[SetType]:
     return [action for action in step.actions if isinstance(action, SetType)] if isinstance(step, AlterTable) else []
 
 
+@overridable
+def session_state(transaction: object) -> tuple[DateStyle, object]:
+    """What the stable expressions of ALTER TABLE see: the formats and the time zone, and the transaction."""
+    return date_style.current.get(), transaction
+
+
 def row_change(
     statement: DdlStatement, before: Dictionary, old: Table, made: Dictionary, new: Table, transaction: object = None
 ) -> RowChange:
@@ -64,8 +74,22 @@ def row_change(
     use `transaction`, if one computes the rows.
     """
     change = _row_change(statement, before, old, made, new, transaction)
-    if transaction is None:  # the result must not depend on a session
-        change = partial(ISO_ONLY.run, change)
+    return _in_style(statement, new, change) if transaction is None else _reporting(new, change)
+
+
+def validating(statement: DdlStatement, made: Dictionary, new: Table, change: RowChange) -> RowChange:
+    """Like `row_change`, for a conversion that needs no expression."""
+    accepted = _accepted(made, new)
+    return _in_style(statement, new, lambda row: accepted(change(row)))
+
+
+def _in_style(statement: DdlStatement, new: Table, change: RowChange) -> RowChange:
+    """The function with the settings of the statement, whenever it is called."""
+    style = session_state(None)[0] if isinstance(statement, AlterTable) else ISO_ONLY
+    return _reporting(new, partial(style.run, change))
+
+
+def _reporting(new: Table, change: RowChange) -> RowChange:
     return with_known_errors(f"an expression of table {new.name}", change)
 
 
@@ -78,18 +102,25 @@ def _accepted(made: Dictionary, new: Table) -> RowChange:
     return compiler().accepted_function(replace(new, checks=lasting), Definitions(made, _NO_TABLES))
 
 
-def check_now(old: Table, made: Dictionary, new: Table, rows: Callable[[], Iterable[Row]], transaction: object) -> None:
-    """Evaluate new volatile CHECK constraints on the rows that a transaction sees.
+def check_now(
+    step: DdlStatement, old: Table, made: Dictionary, new: Table, rows: Callable[[], Iterable[Row]], transaction: object
+) -> None:
+    """Evaluate the volatile CHECK constraints that are new, or read a converted column, on a transaction's rows.
 
     Raises:
         IntegrityError: 23514.
         DataError: an expression fails.
     """
+    if isinstance(step, AlterType) or only_renames(step):  # the constraints are only spelled otherwise
+        return
     old, new = expanded(old), expanded(new)
+    retyped = {action.name for action in type_changes(step)}
     added = [
         check
         for check in new.checks
-        if check.is_valid and check not in old.checks and compiler().check_is_volatile(made, new, check)
+        if check.is_valid
+        and (check not in old.checks or (retyped and retyped.intersection(referenced_columns(check.expression))))
+        and compiler().check_is_volatile(made, new, check)
     ]
     if added:
         asked = compiler().accepted_function(replace(new, checks=tuple(added)), Definitions(made, _NO_TABLES))
@@ -158,16 +189,14 @@ def change_by_names(before: Dictionary, old: Table, made: Dictionary, new: Table
     relabel = _relabelling(old, typed, {})
     change = compiler().change_function(typed, Definitions(before, _NO_TABLES), parts, new.column_names)
     accepted = _accepted(made, new)
-    return with_known_errors(
-        f"an expression of table {new.name}", partial(ISO_ONLY.run, lambda row: accepted(change(relabel(row))))
-    )
+    return _reporting(new, partial(ISO_ONLY.run, lambda row: accepted(change(relabel(row)))))
 
 
 def _first_value(column: Column) -> str:
     return expanded_column(column).default or "NULL"
 
 
-def first_values(before: Dictionary, old: Table, made: Dictionary, new: Table) -> Row:
+def first_values(before: Dictionary, old: Table, made: Dictionary, new: Table, transaction: object = None) -> Row:
     """Evaluate the defaults of the added columns, and check them against these columns' own constraints.
 
     Raises:
@@ -179,13 +208,12 @@ def first_values(before: Dictionary, old: Table, made: Dictionary, new: Table) -
     values = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, [column.name for column in added])
     alone = replace(new, columns=added, primary_key=None, uniques=(), checks=(), foreign_keys=())
     accepted = compiler().row_functions(alone, Definitions(made, _NO_TABLES)).accepted
+    style, session = session_state(transaction)
 
     def first_row(row: Row) -> Row:
-        return accepted(values(row))
+        return accepted(values(row, session), session)
 
-    return with_known_errors(f"an expression of table {new.name}", partial(ISO_ONLY.run, first_row))(
-        (None,) * len(old.columns)
-    )
+    return _reporting(new, partial(style.run, first_row))((None,) * len(old.columns))
 
 
 def check_using(step: DdlStatement, before: Dictionary, made: Dictionary) -> None:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.ddl.alterations import first_values, row_change, type_changes
+from exdbsql.engine.ddl.alterations import first_values, row_change, session_state, type_changes, validating
 from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, only_renames, refuse_by_rows
 from exdbsql.engine.ddl.new_columns import (
     adding_value,
@@ -171,7 +171,8 @@ def write_all_rows(
         move_writes(transaction, altered.store, seen, without_value(action.old, action.new, volatile))
         return
     has_new_keys = not same_key(action.old, action.new)
-    change = action.row_change(transaction if computes_values(action.statement, action.before, action.old) else None)
+    computes = computes_values(action.statement, action.before, action.old)
+    change = action.row_change(transaction if computes else session_state(transaction)[1])
     writes = rekeyed(previous.store, altered.store, {key: row for key, row in seen.items() if row is not None}, change)
     move_writes(transaction, altered.store, writes if has_new_keys else {**dict.fromkeys(seen), **writes}, None)
 
@@ -192,7 +193,7 @@ def _compute_once(
     def refuse(row: Row) -> Row:
         raise rows_without_values(name)
 
-    _extend_mapping(action, previous, altered)
+    _extend_mapping(action, transaction, previous, altered)
     before, transaction.catalog = transaction.catalog, catalog
     try:
         if position is None:
@@ -205,9 +206,11 @@ def _compute_once(
     altered.changes += (refuse,)
 
 
-def _extend_mapping(action: Action, previous: AlteredTable, altered: AlteredTable) -> RowMapping:
+def _extend_mapping(
+    action: Action, transaction: "Transaction", previous: AlteredTable, altered: AlteredTable
+) -> RowMapping:
     """Give `altered` the mapping of all actions so far, and return that of the last one."""
-    step, earlier = RowMapping(_sources(action)), previous.mapping.sources
+    step, earlier = RowMapping(_sources(action, transaction)), previous.mapping.sources
     altered.mapping = RowMapping(
         tuple(
             source if source.position is None else earlier[source.position].then(source, sql_type)
@@ -236,10 +239,10 @@ def _convert(
 ) -> RowChange | None:
     """Extend `altered` by the conversion of the rows, and return its function."""
     old, new = action.old, action.new
-    step = _extend_mapping(action, previous, altered)
+    step = _extend_mapping(action, transaction, previous, altered)
     change: RowChange | None
     if step.has_computed or (not action.rows_differ and _may_reject_rows(action, step)):
-        change = action.row_change()
+        change = _checked_change(action, transaction, step)
         _evaluate(transaction, previous, altered, change, own)
     else:
         change = step.row_change(old, new)
@@ -249,7 +252,19 @@ def _convert(
     return change
 
 
-def _sources(action: Action) -> tuple[Source, ...]:
+def _checked_change(action: Action, transaction: "Transaction", step: RowMapping) -> RowChange:
+    """The function that converts and validates a row. It does not repeat a default that `step` has as a constant."""
+    added = action.new.columns[len(action.old.columns) :]
+    if not added or added[0].generated is not None:
+        return action.row_change()
+    if step.has_computed:  # the default has failed, and must fail alike for the first row
+        return action.row_change(session_state(transaction)[1])
+    change = step.row_change(action.old, action.new)
+    assert change is not None, "a column is added"
+    return validating(action.statement, action.made, action.new, change)
+
+
+def _sources(action: Action, transaction: "Transaction") -> tuple[Source, ...]:
     """Where the values of the new columns come from, in terms of the row before this action."""
     statement, old, new = action.statement, action.old, action.new
     if isinstance(statement, AlterType):
@@ -264,17 +279,17 @@ def _sources(action: Action) -> tuple[Source, ...]:
     if len(old.columns) == len(new.columns):
         retyped = action.retyped_columns
         return tuple(Source(at, is_computed=column.name in retyped) for at, column in enumerate(new.columns))
-    added = _added_sources(action) if len(new.columns) > len(old.columns) else {}
+    added = _added_sources(action, transaction) if len(new.columns) > len(old.columns) else {}
     return tuple(added[name] if name in added else Source(old.column_index(name)) for name in new.column_names)
 
 
-def _added_sources(action: Action) -> dict[str, Source]:
+def _added_sources(action: Action, transaction: "Transaction") -> dict[str, Source]:
     """A default is evaluated once. If that fails, the column counts as computed, so the first row reports the error."""
     added = [column for column in action.new.columns if not action.old.has_column(column.name)]
     is_volatile = volatile_column(action.statement, action.made, action.new) is not None
     if not is_volatile and all(column.generated is None for column in added):
         try:
-            values = first_values(action.before, action.old, action.made, action.new)
+            values = first_values(action.before, action.old, action.made, action.new, transaction)
         except (DataError, IntegrityError):
             if action.rows_differ:
                 raise

@@ -116,12 +116,13 @@ def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: A
         for rows in in_slices(transaction, f"checking table {store.name}", transaction.rows(store)):
             for row in rows:
                 check(row)
-        check_now(old, action.made, new, partial(transaction.rows, store), transaction)
+        check_now(action.statement, old, action.made, new, partial(transaction.rows, store), transaction)
         return None
     previous = catalog.altered.get(old.id) or AlteredTable.unaltered(store, transaction.snapshot)
     with_sequences = partial(_with_sequences, catalog, replace(catalog, dictionary=action.made), action.statement)
     altered = altered_by(action, transaction, previous, with_sequences)
-    check_now(old, action.made, new, partial(_rows_of, transaction, altered.store, altered), transaction)
+    seen = partial(_rows_of, transaction, altered.store, altered)
+    check_now(action.statement, old, action.made, new, seen, transaction)
     return altered
 
 

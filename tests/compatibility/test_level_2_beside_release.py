@@ -149,6 +149,14 @@ def test_logged_changes_of_type_run_one_by_one():
         assert con.execute("SELECT * FROM t").fetchall() == [(2, 2)]
 
 
+def test_a_logged_default_or_using_sees_the_preset_options():
+    setup = "CREATE TABLE t (a int, d date)", "INSERT INTO t VALUES (1, '2020-01-02')", "SET DateStyle = German"
+    setting = "current_setting('DateStyle')"
+    text = f"ALTER TABLE t ALTER a TYPE text USING {setting}, ALTER d TYPE text, ADD s text DEFAULT {setting}"
+    with applied_at_level_1(setup, text) as con:
+        assert con.execute("SELECT * FROM t").fetchall() == [("ISO, MDY", "2020-01-02", "ISO, MDY")]
+
+
 def test_an_invalid_statement_gets_its_own_error():
     with pytest.raises(exdbsql.ProgrammingError, match="function misspelt does not exist"):
         level_2_feature("CREATE VIEW v AS SELECT misspelt(1)", Dictionary())

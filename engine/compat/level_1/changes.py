@@ -4,8 +4,10 @@ from collections.abc import Iterable
 from typing import Any
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
-from exdbsql.engine.ddl import altered_rows
+from exdbsql.engine.ddl import alterations, altered_rows
 from exdbsql.engine.ddl.new_columns import volatile_column
+from exdbsql.engine.query.definitions import expression_checks
+from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.txn import foreign_key_checks
 from exdbsql.engine.txn.rebuilds import same_key
 from exdbsql.engine.txn.sequences import SequenceValues
@@ -18,6 +20,7 @@ from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, DropTa
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.date_style import ISO_ONLY, DateStyle
 
 
 @LEVEL_1.replaces(apply.apply_ddl)
@@ -81,6 +84,17 @@ def _kept_bounds(_: AnyFunction, old: Sequence, sql_type: SqlType, increment: in
 @LEVEL_1.replaces(SequenceValues.adapt_position, SequenceValues.keep_start)
 def _keep_position(*_: Any) -> None:
     """A new increment applies after the next value, and a new start moves an unused sequence."""
+
+
+@LEVEL_1.replaces(alterations.session_state)
+def _without_session(*_: Any) -> tuple[DateStyle, None]:
+    """Every node evaluates defaults and conversions, so they see the preset options."""
+    return ISO_ONLY, None
+
+
+@LEVEL_1.replaces(expression_checks.needs_transaction)
+def _is_volatile(_: AnyFunction, value: Expr) -> bool:
+    return expression_checks.is_volatile(value)
 
 
 @LEVEL_1.replaces(altered_rows.write_all_rows)

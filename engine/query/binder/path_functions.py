@@ -1,6 +1,6 @@
 """Binds the functions that depend on the session's database and search path."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache, partial
@@ -9,7 +9,7 @@ from typing import Any, Final
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, TEMPORARY_SCHEMA
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names, split_identifiers
 from exdbsql.schema.types.sql_types import TEXT
@@ -26,14 +26,15 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
     if call.name == "current_schema":
         return replace(call, nullable=True, template="first_schema(txn)", names=(("first_schema", _current_schema),))
     if names.path.is_stored:
+        if call.name == "current_schemas":
+            return replace(call, template="schemas(txn, {0})", names=(("schemas", _current_schemas),))
         if call.name not in _TAKE_RELATIONS or (isinstance(call.args[0], Const) and call.name != "table_digest"):
             return call
         late = ("late", partial(_in_session, _table if call.name == "table_digest" else _sequence))
         name = Call(TEXT, call.args[0].nullable, "regclass", "late(txn, {0})", call.args[:1], names=(late,))
         return replace(call, args=(name, *call.args[1:]))
     if call.name == "current_schemas":
-        implicit = () if "pg_catalog" in names.searched else ("pg_catalog",)
-        paths = Array.of_elements(names.searched), Array.of_elements((*implicit, *names.searched))
+        paths = _schemas(names.searched, False), _schemas(names.searched, True)
         return replace(call, template="search_paths[{0}]", names=(("search_paths", paths),))
     if call.name in _TAKE_RELATIONS and call.args[0].type is not None and call.args[0].type.is_text:
         resolve = _table if call.name == "table_digest" else _sequence
@@ -61,6 +62,17 @@ def _constant_text(context: StatementContext, arg: Expr) -> str | None:
 
 def _current_schema(transaction: Any) -> str | None:
     return next(iter(Names(transaction.below, transaction.given_values.path).searched), None)
+
+
+def _current_schemas(transaction: Any, with_implicit: bool) -> Array:
+    if transaction is None:
+        return _schemas((PUBLIC_SCHEMA,), with_implicit)
+    return _schemas(Names(transaction.below, transaction.given_values.path).searched, with_implicit)
+
+
+def _schemas(searched: Sequence[str], with_implicit: bool) -> Array:
+    implicit = ("pg_catalog",) if with_implicit and "pg_catalog" not in searched else ()
+    return Array.of_elements((*implicit, *searched))
 
 
 def _in_session(resolve: Callable[[Names, str], str], transaction: Any, text: str) -> str:

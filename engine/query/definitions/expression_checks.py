@@ -23,6 +23,7 @@ from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import VOLATILE
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import as_table
@@ -143,6 +144,12 @@ def is_volatile(value: Expr) -> bool:
     return any(isinstance(part, Clock) or _is_volatile_call(part) for part in walk(value))
 
 
+@overridable
+def needs_transaction(value: Expr) -> bool:
+    """Whether an expression is volatile or reads any setting, so that only a statement's transaction can evaluate it."""
+    return is_volatile(value) or any(isinstance(part, Call) and "(txn" in part.template for part in walk(value))
+
+
 def _is_volatile_call(part: object) -> bool:
     if isinstance(part, Call) and part.name == "current_setting" and "txn" in part.template:
         # Stored indexes and generated columns may read the preset options, which have a value without a session.
@@ -159,12 +166,12 @@ def _require_immutable(value: Expr, text: str, place: str) -> None:
 
 def check_is_volatile(dictionary: Dictionary, table: Table, check: Check) -> bool:
     """Whether a row that a CHECK has let in may break it later, or on another node."""
-    return is_volatile(bound_check(dictionary, table, check.expression))
+    return needs_transaction(bound_check(dictionary, table, check.expression))
 
 
 def change_is_volatile(dictionary: Dictionary, table: Table, using: str) -> bool:
     """Whether what USING computes over a row of `table` may be another value each time."""
-    return is_volatile(new_expression(using, dictionary, table, _ROW, "ALTER TABLE")[2])
+    return needs_transaction(new_expression(using, dictionary, table, _ROW, "ALTER TABLE")[2])
 
 
 def default_is_volatile(dictionary: Dictionary, table: Table, position: int) -> bool:

@@ -50,7 +50,7 @@ def without_session(template: str) -> str:
 
 def preset_option(call: Expr) -> Expr | None:
     """For `rewrite`: make a call that reads a setting independent of the session."""
-    if not isinstance(call, Call) or call.name not in ("current_setting", "pg_is_in_recovery"):
+    if not isinstance(call, Call) or call.name not in ("current_setting", "current_schemas", "pg_is_in_recovery"):
         return None
     return replace(call, template=without_session(call.template), args=rewrite(call.args, preset_option))
 

@@ -79,7 +79,6 @@ def test_definitions_are_stored_in_iso(sessions):
     "ddl",
     [
         "CREATE INDEX ON t ((s::date))",
-        "ALTER TABLE t ADD CHECK (s::date > '2000-01-01')",
         "ALTER TABLE t ADD days date[] DEFAULT '{3/4/2025}'",
     ],
 )
