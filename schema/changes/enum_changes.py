@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Any
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean, quote_text
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.comment_moves import renamed_comments
+from exdbsql.schema.changes.label_literals import LabelLiterals
 from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, type_missing, type_names
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.model.canonical import with_renamed_type
@@ -40,7 +42,17 @@ def alter_type(dictionary: "Dictionary", stmt: AlterType) -> "Dictionary":
         return dictionary
     if isinstance(action, RenameType):
         require_new_type(action.name, type_names(dictionary))
-    return _with_type(dictionary, old, made, action if isinstance(action, RenameLabel) else None)
+    if not isinstance(action, RenameLabel):
+        return _with_type(dictionary, old, made, None)
+    after = _with_type(with_renamed_literals(dictionary, old, action), old, made, action)
+    return replace(after, version=dictionary.version + 1)
+
+
+@overridable
+def with_renamed_literals(dictionary: "Dictionary", enum: SqlType, action: RenameLabel) -> "Dictionary":
+    """The dictionary whose expressions and queries name the new label. The type does not have it yet."""
+    with_both = _with_type(dictionary, enum, altered_type(enum, AddLabel(action.new_label)), None)
+    return LabelLiterals(dictionary, with_both, enum.name, action).rewritten()
 
 
 def alter_domain(dictionary: "Dictionary", stmt: AlterDomain) -> "Dictionary":

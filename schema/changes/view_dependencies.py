@@ -14,7 +14,7 @@ from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.queries import mentioned_names
 from exdbsql.schema.model.references import names_in_string, with_renamed_string
-from exdbsql.schema.model.table import View
+from exdbsql.schema.model.table import Table, View
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -31,12 +31,13 @@ class RelationChange:
 
 @dataclass(frozen=True, slots=True)
 class ViewResolver:
-    """The functions of `exdbsql.engine.query.definitions.view_resolution`."""
+    """The functions of `exdbsql.engine.query.definitions` that bind stored text."""
 
     column_names: Callable[[str, "Dictionary"], Sequence[str]]
     resolved_query: Callable[[str, "Dictionary"], str]
     used_columns: Callable[[str, "Dictionary", str], set[str]]
     adapted_query: Callable[[str, "Dictionary", "Dictionary", RelationChange], str]
+    bind_expression: Callable[[str, "Dictionary", Table, str | None], None]
 
 
 _resolver: ViewResolver | None = None

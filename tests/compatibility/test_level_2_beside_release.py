@@ -157,6 +157,17 @@ def test_a_logged_default_or_using_sees_the_preset_options():
         assert con.execute("SELECT * FROM t").fetchall() == [("ISO, MDY", "2020-01-02", "ISO, MDY")]
 
 
+def test_renaming_a_label_that_a_check_uses_stays_rejected():
+    dictionary = Dictionary().with_all(
+        parse_ddl("CREATE TYPE e AS ENUM ('a', 'b'); CREATE TABLE t (e e CHECK (e <> 'b'))")
+    )
+    text = "ALTER TYPE e RENAME VALUE '{}' TO 'c'"
+    assert level_2_feature(text.format("a"), dictionary) is None
+    assert level_2_feature(text.format("b"), dictionary)
+    error = text_ddl.apply_statement(Database(dictionary), 1, "ddl1", text_ddl.marked(text.format("b")))
+    assert error.sqlstate == "22P02"
+
+
 def test_an_invalid_statement_gets_its_own_error():
     with pytest.raises(exdbsql.ProgrammingError, match="function misspelt does not exist"):
         level_2_feature("CREATE VIEW v AS SELECT misspelt(1)", Dictionary())

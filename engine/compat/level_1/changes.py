@@ -11,7 +11,7 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.txn import foreign_key_checks
 from exdbsql.engine.txn.rebuilds import same_key
 from exdbsql.engine.txn.sequences import SequenceValues
-from exdbsql.schema.changes import action_order, alter_changes, alter_identity, apply, view_dependencies
+from exdbsql.schema.changes import action_order, alter_changes, alter_identity, apply, enum_changes, view_dependencies
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.view_dependencies import RelationChange, may_use_column
 from exdbsql.schema.model import sequences
@@ -51,6 +51,7 @@ def _one_by_one(_: AnyFunction, actions: Iterable[AlterAction]) -> list[tuple[Al
 @LEVEL_1.replaces(
     alter_changes.without_sequence_defaults,
     alter_identity.with_sequence_type,
+    enum_changes.with_renamed_literals,
     view_dependencies.with_renamed_constants,
     view_dependencies.without_views_naming,
 )

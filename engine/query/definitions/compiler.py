@@ -5,6 +5,7 @@ from typing import Final
 from exdbsql.engine.mvcc.definition_compiler import DefinitionCompiler
 from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.engine.query.definitions.expression_checks import (
+    bind_expression,
     change_is_volatile,
     check_definitions,
     check_is_volatile,
@@ -36,4 +37,4 @@ COMPILER: Final = DefinitionCompiler(
     check_views=check_views,
     check_view=check_view,
 )
-VIEW_RESOLVER: Final = ViewResolver(column_names, resolved_query, used_columns, adapted_query)
+VIEW_RESOLVER: Final = ViewResolver(column_names, resolved_query, used_columns, adapted_query, bind_expression)

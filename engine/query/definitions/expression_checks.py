@@ -23,6 +23,7 @@ from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import VOLATILE
+from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -30,6 +31,7 @@ from exdbsql.schema.model.domains import as_table
 from exdbsql.schema.model.table import Check, IndexDef, Table
 from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
 from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.values.session_zone import in_utc
 
 _ROW: Final = 1
 _VOLATILE: Final = frozenset(
@@ -111,6 +113,13 @@ def _check_table(table: Table, checked: Table | None, dictionary: Dictionary) ->
         if check.expression not in known:
             with _placed(check.expression):
                 bound_check(dictionary, table, check.expression)
+
+
+def bind_expression(text: str, dictionary: Dictionary, table: Table, column: str | None) -> None:
+    """Bind a stored expression over a row of `table`, as a value for `column` if one is given."""
+    context, node, value = stored_expression(text, dictionary, table, _ROW, "a definition")
+    if column is not None:
+        in_utc(assigned, context, node, value, table.column(column).type, column)
 
 
 def _check_index(index: IndexDef, dictionary: Dictionary) -> None:
