@@ -1,6 +1,7 @@
 """Every script about definitions gives what it says: on one database, and with its sessions on different nodes of a cluster."""
 
 import importlib.util
+import json
 import re
 import sys
 from pathlib import Path
@@ -28,6 +29,8 @@ def _load(path: Path) -> ModuleType:
 
 scripts = _load(HERE / "scripts.py")
 model = _load(HERE.parent / "isolation" / "test_scripts.py")
+transcripts = _load(HERE.parent / "differential" / "test_transcripts.py")
+TRANSCRIPTS = HERE.parent / "differential" / "transcripts"
 FILES = sorted((HERE / "scripts").glob("*.txt"))
 every_script = pytest.mark.parametrize("file", FILES, ids=lambda path: path.stem)
 ALONE = "# embedded only"
@@ -65,6 +68,17 @@ def test_across_nodes_that_lag(file: Path) -> None:
     log.catch_up()
     nodes = [node.database for node in log.nodes]
     assert replicated_rows(nodes[0]) == replicated_rows(nodes[1]) == replicated_rows(nodes[2])
+
+
+@pytest.mark.parametrize("name", ["several_alter_actions", "settings_in_alter_table", "renamed_labels"])
+def test_other_nodes_get_the_result_of_a_transcript(name: str) -> None:
+    nodes = [node.database for node in model.ModelLog(lags=False).nodes]
+    with nodes[0].connect() as con:
+        con.autocommit = True
+        for statement, expected in map(json.loads, (TRANSCRIPTS / f"{name}.jsonl").read_text().splitlines()):
+            assert transcripts.outcome(con, statement) == expected, statement
+    assert replicated_rows(nodes[0]) == replicated_rows(nodes[1]) == replicated_rows(nodes[2])
+    assert nodes[0].dictionary == nodes[1].dictionary == nodes[2].dictionary
 
 
 def assert_can_be_made_again(dictionary: Dictionary) -> None:
