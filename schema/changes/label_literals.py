@@ -80,7 +80,7 @@ class LabelLiterals:
     def _text(self, text: str, tree: nodes.Node, bind: _Bind) -> str:
         casts = (cast for cast in find_all(tree, nodes.Cast) if cast.type.parts[-1] == self._type_name)
         elements = {element.start for cast in casts for element in _string_elements(cast.operand)}
-        edits = {}
+        edits: dict[tuple[int, int], str] = {}
         for token in tokenize(text):
             for value in self._renamed(token.value) if token.kind is TokenKind.STRING else ():
                 edit = {(token.start, token.end): quote_text(value)}
