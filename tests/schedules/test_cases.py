@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+import psycopg
 import pytest
 
 from . import cases, runner
@@ -73,3 +74,15 @@ def test_a_difference_survives_the_file(tmp_path):
 def test_other_differences_are_refused(difference, message):
     with pytest.raises(ValueError, match=message):
         replace(WAIT, difference=difference | {"reason": "An example."}).expected("standalone")
+
+
+def test_the_hint_of_a_rewrite_on_an_old_snapshot_helps(target):
+    with target.empty_schema(), target.connect(1) as migration, target.connect(2) as other:
+        migration.execute("CREATE TABLE t (v int); CREATE TABLE o (v int)")
+        migration.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT * FROM o")
+        other.execute("INSERT INTO t VALUES (1)")
+        with pytest.raises(psycopg.errors.SerializationFailure, match="begin it with LOCK TABLE"):
+            migration.execute("ALTER TABLE t ALTER v TYPE text; COMMIT")
+        migration.execute("ROLLBACK; BEGIN ISOLATION LEVEL REPEATABLE READ; LOCK TABLE t; SELECT * FROM o")
+        migration.execute("ALTER TABLE t ALTER v TYPE text; COMMIT")
+        assert other.execute("SELECT v FROM t").fetchall() == [("1",)]

@@ -8,7 +8,7 @@ from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import LockTable
 from exdbsql.cluster.locks.weak import WeakLocks
-from exdbsql.schema.base.lock_modes import UNREPORTED
+from exdbsql.schema.base.lock_modes import AWAIT_WRITERS, UNREPORTED
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -35,6 +35,15 @@ def skip_placeholders(grant):
     return lambda table, request: None if request.mode == UNREPORTED else grant(table, request)
 
 
+def choose_writers_early(blocker):
+    def broken(table, request):
+        if request.mode == AWAIT_WRITERS and request.writers is None:
+            request.writers = {hold[0] for hold in table._holders(request)}
+        return blocker(table, request)
+
+    return broken
+
+
 def do_nothing(_):
     return lambda *_: None
 
@@ -46,6 +55,7 @@ def do_nothing(_):
         pytest.param(WeakLocks, "contest", report_nothing, "both hold", id="no report of weak locks"),
         pytest.param(LockClient, "_report", ignore_position, "before its node has applied", id="contest ends early"),
         pytest.param(LockTable, "grant", skip_placeholders, "both hold", id="no placeholder locks"),
+        pytest.param(LockTable, "_blocker", choose_writers_early, "not awaited", id="writers before the reports"),
         pytest.param(LockTable, "expire", do_nothing, "wait for ever", id="no late cycle detection"),
         pytest.param(LockServer, "end_contests", do_nothing, "locks remain.*contested", id="contest never ends"),
     ],

@@ -59,7 +59,22 @@ class TableSession(Session):
             return partial(self.lock_weakly, self.any_weak_locks())
         if kind < 0.75:
             return partial(self.lock, (RELATIONS, [rng.choice(TABLES)], rng.choice(STRONG)))
+        if kind < 0.85:
+            return partial(self.await_writers, rng.choice(TABLES))
         return partial(self.lock, self.any_rows(), self.any_rows())
+
+    def await_writers(self, table):
+        """A transaction has its own `held`, so that set identifies it."""
+        lock = RELATIONS, table, modes.ROW_EXCLUSIVE_LOCK
+        writers = [(one, one.held) for one in self.world.live_sessions() if one is not self and lock in one.held]
+
+        def check():
+            live = list(self.world.live_sessions())
+            if self.world.is_strict and any(one in live and one.held is held for one, held in writers):
+                raise Violation(f"session {self.owner} has not awaited a writer of table {table}")
+            self.later(self.step, 5)
+
+        self.request([LockRequest(self.owner, RELATIONS, {table}, modes.AWAIT_WRITERS)], check)
 
     def any_weak_locks(self):
         rng = self.world.rng
