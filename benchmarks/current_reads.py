@@ -7,10 +7,11 @@ import signal
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
+from unittest.mock import patch
 
 import psycopg
 from network_report import report
@@ -71,7 +72,8 @@ def rate(urls: list[str], load: Load, mode: str, folder: str) -> float:
     return sum(float(re.findall(r"tps = ([\d.]+)", output)[0]) for script, output in outputs if script == load[0][1])
 
 
-def rates(urls: list[str], rounds: int) -> Iterator[str]:
+def rates(baseline: list[str], urls: list[str], rounds: int) -> Iterator[str]:
+    """`baseline` is the cluster whose `local` rate is the reference."""
     yield "\n| Statements per second | `local` | `current` | Ratio | `linearizable` | Ratio |\n|---|--:|--:|--:|--:|--:|"
     with TemporaryDirectory() as folder:
         for name, sql in SCRIPTS.items():
@@ -79,7 +81,7 @@ def rates(urls: list[str], rounds: int) -> Iterator[str]:
         for name, load in LOADS.items():
             results = []
             for _ in range(rounds):
-                results.append([rate(urls, load, mode, folder) for mode in MODES])
+                results.append([rate(baseline if mode == "local" else urls, load, mode, folder) for mode in MODES])
                 time.sleep(LEASES_END_S - 1)  # no lease is renewed during the linearizable run
             local, current, linearizable = map(median, zip(*results, strict=True))
             ratios = [median(result[mode] / result[0] for result in results) for mode in (1, 2)]
@@ -122,11 +124,16 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=5, help="runs of one second for each load and mode")
     parser.add_argument("--disk", action="store_true", help="use durable nodes")
+    parser.add_argument("--against", type=Path, help="take the local rates from another checkout")
     parser.add_argument("--output", type=Path, help="Markdown file for the results")
     options = parser.parse_args()
-    with cluster(options.disk) as urls:
+    with ExitStack() as stack:
+        baseline = urls = stack.enter_context(cluster(options.disk))
+        if options.against is not None:
+            with patch.dict(os.environ, PYTHONPATH=str(options.against.resolve()), PYTHONSAFEPATH="1"):
+                baseline = stack.enter_context(cluster(options.disk))
         method = f"`python benchmarks/current_reads.py`: medians of {options.rounds} interleaved runs of 1 s."
-        report("Current reads", method, (rates(urls, options.rounds), pause(urls)), options.output)
+        report("Current reads", method, (rates(baseline, urls, options.rounds), pause(urls)), options.output)
 
 
 if __name__ == "__main__":

@@ -22,8 +22,10 @@ NO_QUORUM_MS: Final = 1000
 NO_LEADER_MS: Final = 5000
 """A node is cut off after so long without a leader, although its connections would make a quorum."""
 
+_HAS_BOOT_TIME: Final = hasattr(time, "clock_gettime") and hasattr(time, "CLOCK_BOOTTIME")
+
 clock_s: Final[Callable[[], float]] = (
-    partial(time.clock_gettime, time.CLOCK_BOOTTIME) if hasattr(time, "CLOCK_BOOTTIME") else time.monotonic
+    partial(time.clock_gettime, time.CLOCK_BOOTTIME) if _HAS_BOOT_TIME else time.monotonic
 )
 """The clock of ticks and leases. Where possible it includes the time for which the machine was suspended."""
 

@@ -190,11 +190,15 @@ class Dictionary:
 
     def table_by_id(self, table_id: int) -> Table | None:
         """The table with this ID, or None if it does not exist."""
-        return next((self.tables[name] for name in self.structure.keys(("id", table_id), "tables")), None)
+        for name in self.structure.keys(("id", table_id), "tables"):
+            return self.tables[name]
+        return None
 
     def sequence_by_id(self, sequence_id: int) -> Sequence | None:
         """The sequence with this ID, or None if it does not exist."""
-        return next((self.sequences[name] for name in self.structure.keys(("id", sequence_id), "sequences")), None)
+        for name in self.structure.keys(("id", sequence_id), "sequences"):
+            return self.sequences[name]
+        return None
 
     def table_of_key(self, name: str) -> Table | None:
         """The table that has a PRIMARY KEY or UNIQUE constraint of this name, or None."""

@@ -7,7 +7,7 @@ import pytest
 import released
 
 import exdbsql
-from waiting import DEADLINE_S
+from waiting import DEADLINE_S, eventually
 
 pytestmark = pytest.mark.slow
 
@@ -27,15 +27,17 @@ def is_leader(cluster, node):
 @pytest.fixture(scope="module", params=["released leader", "current leader"])
 def cluster(request, tmp_path_factory):
     """`roles` has the ids of the leader, a released follower and a current follower."""
-    upgraded = range(3) if request.param == "current leader" else ()
+    upgraded = (1, 2) if request.param == "current leader" else ()
     folder = tmp_path_factory.mktemp("mixed")
     with released.running(folder, SCHEMA, upgraded=upgraded, commit=released.LEVEL_1_COMMIT) as made:
+        if upgraded and is_leader(made, 0):
+            assert made.terminate(0) == 0
+            eventually(lambda: any(is_leader(made, node) for node in upgraded))
+            made.start(0)
+            made.wait_ready(0)
         old, new, leader = sorted(range(3), key=lambda node: is_leader(made, node))
-        changed = old if upgraded else new
-        assert made.terminate(changed) == 0
-        made.upgraded ^= {changed}
-        made.start(changed)
-        made.wait_ready(changed)
+        if not upgraded:
+            made.upgrade(new)
         made.roles = {"leader": leader, "old": old, "new": new}
         assert is_leader(made, leader)
         yield made

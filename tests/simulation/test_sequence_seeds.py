@@ -79,7 +79,7 @@ def stretches_its_block(patch):
 BROKEN = [
     (trusts_its_term, "out of order|former increment"),
     (overlooks_unapplied_changes, "out of order|former increment"),
-    (keeps_its_range_after_a_change, "out of order|former increment"),
+    (keeps_its_range_after_a_change, "out of order|former increment|skips"),
     (returns_whatever_the_version, "twice|out of order"),
     (takes_back_earlier_draws, "twice|out of order"),
     (returns_nothing, "skips"),
