@@ -6,6 +6,10 @@ which a reader may still use.
 """
 
 import _thread
+from collections.abc import Iterable
+from contextlib import suppress
+from itertools import islice
+from time import sleep
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
@@ -13,7 +17,13 @@ from exdbsql.engine.mvcc.gc_tuning import untrack
 LARGE: Final = 50_000
 """Fewer rows or entries are freed at once."""
 
-_GROUPS: Final = 500
+_GROUP: Final = 5000
+_PAUSE_S: Final = 0.0002
+
+_turn: Final = _thread.allocate_lock()
+"""One thread frees at a time. Otherwise a commit would wait for the GIL behind each of them."""
+_LONGEST_WAIT_S: Final = 10.0
+"""A forked process can inherit a taken lock."""
 
 
 class Composite(Protocol):
@@ -44,15 +54,26 @@ class Disposal:
 
 
 def _free(containers: list[Any]) -> None:
-    while containers:
-        container = containers.pop()
-        copies = [list(container)]
-        untrack(copies[0])
-        if isinstance(container, dict):
-            copies.append(list(container.values()))
-            untrack(copies[1])
-        del container
-        for items in copies:
-            size = len(items) // _GROUPS + 1
-            while items:
-                del items[-size:]
+    has_turn = _turn.acquire(timeout=_LONGEST_WAIT_S)
+    try:
+        while containers:
+            container = containers.pop()
+            groups = _in_groups(container) + (_in_groups(container.values()) if isinstance(container, dict) else [])
+            del container
+            while groups:
+                sleep(_PAUSE_S)
+                groups.pop()
+    finally:
+        if has_turn:
+            _turn.release()
+
+
+def _in_groups(items: Iterable[Any]) -> list[list[Any]]:
+    groups = []
+    rest = iter(items)
+    with suppress(RuntimeError):  # a new owner has changed the dict, so this thread does not free it
+        while group := list(islice(rest, _GROUP)):
+            untrack(group)
+            groups.append(group)
+            sleep(_PAUSE_S)
+    return groups
