@@ -12,7 +12,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.ddl.alterations import check_expressions, check_now, single_steps
+from exdbsql.engine.ddl.alterations import check_expressions, check_now, single_steps, type_changes
 from exdbsql.engine.ddl.altered_rows import Action, altered_by
 from exdbsql.engine.ddl.definition_changes import is_same_table, only_renames, only_validates
 from exdbsql.engine.ddl.new_columns import computes_values, fill, volatile_column, with_key_last
@@ -26,10 +26,12 @@ from exdbsql.engine.txn.foreign_key_actions import check_parents
 from exdbsql.engine.txn.foreign_keys import Reference, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.sequences import UNUSED, restarted_by
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, Table
+from exdbsql.schema.sqlstate import INVALID_COLUMN_DEFINITION
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
@@ -49,6 +51,7 @@ def execute_privately(
     """
     after = catalog
     for statement, made in single_steps(catalog.dictionary, with_key_last(step.statement, catalog.dictionary)):
+        _refuse_using_for_generated(statement, after.dictionary)
         check_expressions(after.dictionary, made)
         after = _with_sequences(after, _with_tables(transaction, after, statement, made, in_cluster), statement)
         if isinstance(statement, AlterTable) and (table := made.tables.get(statement.name)) is not None:
@@ -56,6 +59,18 @@ def execute_privately(
             if position is not None and after.store_of(table) in transaction.by_table:
                 fill(transaction, after, after.store_of(table), position)
     return catalog if after is catalog else replace(after, steps=(*after.steps, step))
+
+
+def _refuse_using_for_generated(statement: DdlStatement, before: Dictionary) -> None:
+    if not isinstance(statement, AlterTable) or (table := before.tables.get(statement.name)) is None:
+        return
+    for action in type_changes(statement):
+        if action.using and table.column(action.name).generated is not None:
+            raise ProgrammingError(
+                "cannot specify USING when altering type of generated column",
+                sqlstate=INVALID_COLUMN_DEFINITION,
+                detail=f'Column "{action.name}" is a generated column.',
+            )
 
 
 def _changed_by(statement: DdlStatement, before: Dictionary, made: Dictionary) -> Changed:
