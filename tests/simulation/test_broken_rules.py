@@ -34,7 +34,7 @@ SPAN = 600
         (broken.fences_off_who_is_absent, (0, 0), "fenced off while it lives"),
         (broken.loses_fences_in_snapshots, (0, 0), "differ"),
         (broken.loses_who_is_over_in_snapshots, (0, 0), "does not know what became"),
-        (broken.goes_on_when_taken_off, (96, 65), "does not know what became"),
+        (broken.goes_on_when_taken_off, (710, 756), "does not know what became"),
     ],
     ids=lambda value: "" if isinstance(value, tuple) else getattr(value, "__name__", None),
 )
