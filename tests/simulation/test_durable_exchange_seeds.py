@@ -36,7 +36,7 @@ def test_nodes_come_back_with_what_they_had_promised() -> None:
         ("own-part-is-dropped-at-once", 8, "only one part of the commits"),
         ("own-part-is-not-in-snapshots", 44, "only one part of the commits"),
         ("dots-of-a-former-life", 1, "it names another change"),
-        ("shipped-before-it-is-synced", 43, "has two dots"),
+        ("shipped-before-it-is-synced", 10, "has two dots"),
     ],
 )
 @pytest.mark.slow
