@@ -3,6 +3,8 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
+# The cluster tests often wait for timers, so two cores can serve three test processes.
+WORKERS ?= 3
 # setuptools warns that a local folder can hide an editable install. Here both are the same folder.
 PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --quiet --disable-pip-version-check
 
@@ -73,10 +75,10 @@ layers: $(INSTALLED)
 
 unit: $(INSTALLED)
 	@test -n "$$EXDBSQL_POSTGRESQL" || echo "EXDBSQL_POSTGRESQL is not set: tests that need that server are skipped"
-	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m "not slow"
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not slow"
 
 test-slow: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m slow
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m slow
 
 test-matrix: $(INSTALLED)
 	@test -n "$$EXDBSQL_POSTGRESQL" || { echo "set EXDBSQL_POSTGRESQL to the connection string of a PostgreSQL server"; exit 1; }
@@ -118,7 +120,7 @@ INTERLEAVED := tests/exdbsql/session/test_commit_during_a_read.py tests/exdbsql/
 
 test-compiled: $(COMPILED)/.built
 	$(WITH_COMPILED) $(BIN)/exdbsql --version | grep compiled
-	$(WITH_COMPILED) $(BIN)/pytest -q -n 2 --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/txn/test_certification.py tests/cluster tests/e2e tests/histories $(INTERLEAVED)
+	$(WITH_COMPILED) $(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/txn/test_certification.py tests/cluster tests/e2e tests/histories $(INTERLEAVED)
 
 soak: $(INSTALLED)
 	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m "slow or soak"
