@@ -56,7 +56,7 @@ class SetCompiler:
 
     def _call(self, call: Expr, frame: Frame) -> str:
         code = self.streams.expressions(frame).value(call)
-        return f"({code} or EMPTY)" if call.nullable else code
+        return f"({code} or [])" if call.nullable else code  # a list, because it can become the statement's result
 
     def project(self, plan: ProjectSet, frame: Frame) -> list[str]:
         """Clauses for the set-returning functions of a select list, which advance in lockstep."""
