@@ -132,7 +132,7 @@ class Builder:
         subject = f"rewriting table {store.name}"
         build = self._finished(TableBuild(source, conversion, store.size_of), recipe, subject)
         self._sources[store] = build
-        store.adopt_rows(build.rows, build.size)
+        store.adopt_rows(build.rows, build.size, build.disposal)
         if store.primary is not None:
             self.fill_index(store.primary, store.primary.split, conversion.duplicate, may_fail=False)
 
@@ -149,7 +149,7 @@ class Builder:
         build = self._finished(
             build, (index.is_primary, may_fail and index.is_computed, recipe), f"building index {index.name}"
         )
-        index.adopt(build.entries)
+        index.adopt(build.entries, build.disposal)
         index.gone = build.gone
 
     def _finished(self, fresh: B, recipe: object, subject: str) -> B:

@@ -51,6 +51,7 @@ class TableBuild(Build):
     Attributes:
         rows: by key.
         size: their estimated bytes, or 0 without `size_of`.
+        disposal: frees them. Every table that adopts them shares it.
     """
 
     def __init__(self, source: Source, conversion: Conversion, size_of: Callable[[Row], int] | None) -> None:
@@ -61,7 +62,7 @@ class TableBuild(Build):
         self._chunks = [] if conversion.values is None else conversion.values.chunks()
         self._size_of = size_of
         self._journals = Journals()
-        self._disposal = Disposal(self.rows)
+        self.disposal = Disposal(self.rows)
 
     def new_journal(self) -> Journal:
         """See `Source`."""

@@ -35,7 +35,7 @@ class Composite(Protocol):
 
 
 class Disposal:
-    """An attribute of an owner of `contents`. It frees them gradually when the owner is freed."""
+    """An attribute that the owners of `contents` share. It frees them gradually when the last owner is freed."""
 
     __slots__ = ("_contents",)
 

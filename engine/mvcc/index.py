@@ -177,9 +177,9 @@ class Index:
         )
         return self.width - (2 if breaks_ties else 1)
 
-    def adopt(self, entries: ColumnEntries | GroupedEntries) -> None:
-        """Replace the entries."""
-        self._disposal = Disposal(entries)
+    def adopt(self, entries: ColumnEntries | GroupedEntries, disposal: Disposal | None = None) -> None:
+        """Replace the entries. `disposal` is that of their other owner, if they have one."""
+        self._disposal = disposal or Disposal(entries)
         self.entries = entries
         self.buckets: Mapping[Any, Any] = entries.buckets
         self.sorted_part: SortedBlocks | GroupedEntries = entries.ordered

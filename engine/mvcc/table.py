@@ -216,9 +216,9 @@ class TableStore:
         if self.primary is not None:
             self.primary.rebuild()
 
-    def adopt_rows(self, rows: dict[Key, Row], size: int) -> None:
-        """Like `load`, but the caller also builds the primary index."""
-        self.rows, self.size, self._disposal = rows, size, Disposal(rows)
+    def adopt_rows(self, rows: dict[Key, Row], size: int, disposal: Disposal | None = None) -> None:
+        """Like `load`, but the caller also builds the primary index. `disposal` is that of the rows' other owner."""
+        self.rows, self.size, self._disposal = rows, size, disposal or Disposal(rows)
 
     def new_journal(self) -> Journal:
         """Record the changes of all later commits, for as long as the result is referenced."""

@@ -215,6 +215,22 @@ def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
     assert len(freed) == 3
 
 
+def test_rows_that_a_table_has_adopted_are_freed_only_with_that_table(monkeypatch):
+    monkeypatch.setattr(disposal, "LARGE", 2)
+    started = []
+    monkeypatch.setattr(disposal._thread, "start_new_thread", lambda _, arguments: started.extend(*arguments))
+    table = Dictionary().with_all(parse_ddl("CREATE TABLE t (v int)")).tables["t"]
+    source, store = TableStore(table, 0), TableStore(table, 0)
+    source.load({key: (key,) for key in range(3)})
+    Builder().fill_table(store, source, Conversion(dict, True, ValueError), None)
+    rows = store.rows
+    gc.collect()
+    assert not any(container is rows for container in started)
+    del store
+    gc.collect()
+    assert sum(container is rows for container in started) == 1
+
+
 def test_work_pauses_only_while_others_commit(indexing, monkeypatch):
     db, writer, _ = indexing
     pauses = []
