@@ -96,7 +96,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         if redo is not None and builds is not None and builds.segment == redo.segment:
             resolved = without_parts(resolved, builds.ahead)
         try:
-            is_written = is_written or redo.definitions(resolved.to_bytes(), placed, dots)  # type: ignore[union-attr]
+            is_written = redo is None or redo.definitions(resolved.to_bytes(), placed, dots)
             install_schema_change(database, schema_change)
             version = database.head[0]
             database.publish(placed, database.head[1], dots, is_written=True)

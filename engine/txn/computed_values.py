@@ -29,8 +29,6 @@ class ComputedValues:
     def __eq__(self, other: object) -> bool:
         return self is other or (isinstance(other, ComputedValues) and self.chunks() == other.chunks())
 
-    __hash__ = None  # type: ignore[assignment]
-
     def add(self, values: Iterable[tuple[Key, Row]]) -> None:
         """Add or replace the values of some rows."""
         by_key, values = self.by_key(), iter(values)

@@ -1,8 +1,8 @@
 """The roles of a session, and the privilege checks of its planned statements.
 
 The binder records the privileges that a statement needs. A session checks them when it looks the plan up, and then adds
-the plan to a cache for its identity. An entry of that cache belongs to one dictionary, which GRANT and REVOKE replace. A cached
-statement therefore needs no check. The built-in superuser uses the cache of all plans.
+the plan to a cache for its identity. An entry of that cache belongs to one dictionary, which GRANT and REVOKE replace.
+A cached statement therefore needs no check. The built-in superuser uses the cache of all plans.
 """
 
 from exdbsql.commands.settings import Settings, usable_settings

@@ -13,8 +13,8 @@ synchronous_commit
 - ``off``: like ``quorum``, but node-local writes (all writes in a standalone database) may be flushed shortly after the
   commit returns. They survive a process crash immediately, and a machine crash after the flush.
 
-Otherwise, work on LOCAL and DISTRIBUTED tables does not contact the cluster. Standalone databases and detached nodes
-meet both guarantees without communication.
+A statement catches up before its tables are known, so also for LOCAL and DISTRIBUTED ones. Standalone databases and
+detached nodes meet both guarantees without communication.
 """
 
 from typing import TYPE_CHECKING, Final

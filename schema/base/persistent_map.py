@@ -32,7 +32,7 @@ class PersistentMap(Mapping[K, V]):
     def __init__(self, items: Mapping[K, V] | Iterable[tuple[K, V]] = ()) -> None:
         flat = dict(items.items() if isinstance(items, PersistentMap) else items)
         self._flat: dict[K, V] | None = flat  # The only storage of a small map, and a cache for a large one.
-        self._root: _Root | None = None
+        self._root: _Root = []  # empty in a small map
         self._size = self._next = len(flat)
         if len(flat) > _SMALL:
             self._root = [[{} for _ in _SLOTS] for _ in _SLOTS]
@@ -44,7 +44,8 @@ class PersistentMap(Mapping[K, V]):
         if self._flat is not None:
             return self._flat[key]
         code = hash(key)
-        return self._root[code & 31][code >> 5 & 31][key][1]  # type: ignore[index, no-any-return]
+        value: V = self._root[code & 31][code >> 5 & 31][key][1]
+        return value
 
     @overload
     def get(self, key: K, /) -> V | None: ...
@@ -57,14 +58,14 @@ class PersistentMap(Mapping[K, V]):
         if self._flat is not None:
             return self._flat.get(key, default)
         code = hash(key)
-        entry = self._root[code & 31][code >> 5 & 31].get(key)  # type: ignore[index]
+        entry = self._root[code & 31][code >> 5 & 31].get(key)
         return default if entry is None else entry[1]
 
     def __contains__(self, key: object) -> bool:
         if self._flat is not None:
             return key in self._flat
         code = hash(key)
-        return key in self._root[code & 31][code >> 5 & 31]  # type: ignore[index]
+        return key in self._root[code & 31][code >> 5 & 31]
 
     def __len__(self) -> int:
         return self._size
@@ -108,7 +109,7 @@ class PersistentMap(Mapping[K, V]):
 
     def _ordered(self) -> dict[K, V]:
         if self._flat is None:
-            leaves = (leaf for branch in self._root or () for leaf in branch)
+            leaves = (leaf for branch in self._root for leaf in branch)
             entries = sorted([(at, key, value) for leaf in leaves for key, (at, value) in leaf.items()])
             self._flat = {key: value for _, key, value in entries}
         return self._flat
@@ -131,7 +132,7 @@ class PersistentMap(Mapping[K, V]):
         edits += items
         if not edits:
             return self
-        if self._root is not None:
+        if self._root:
             return self._with_paths_copied(self._root, edits)
         flat = self.copy()
         for key, value in edits:
@@ -170,7 +171,7 @@ class PersistentMap(Mapping[K, V]):
         """
         if other is self:
             return []
-        if self._root is None or other._root is None:
+        if not self._root or not other._root:
             old, new = self._ordered(), other._ordered()
             lost = [key for key in old if key not in new]
             return lost + [key for key, value in new.items() if old.get(key, _ABSENT) is not value]
