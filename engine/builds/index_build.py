@@ -37,7 +37,7 @@ class IndexBuild(Build):
         self._value_of = index.verify if may_fail else index.value_of
         self._is_only_ordered = index.is_primary and index.width == 1  # the rows are its hash part
         self._noted_version = -1
-        self.disposal = Disposal(self.entries)
+        self.disposal = Disposal(self.entries, len(source.rows))
 
     def _first_pass(self, delta: Delta) -> Steps[None]:
         history = self._history(None)

@@ -62,7 +62,7 @@ class TableBuild(Build):
         self._chunks = [] if conversion.values is None else conversion.values.chunks()
         self._size_of = size_of
         self._journals = Journals()
-        self.disposal = Disposal(self.rows)
+        self.disposal = Disposal(self.rows, len(source.rows))
 
     def new_journal(self) -> Journal:
         """See `Source`."""

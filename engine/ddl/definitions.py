@@ -265,10 +265,12 @@ def _adopt_indexes(database: SchemaOwner, store: TableStore, indexes: dict[str, 
         # A transaction that wrote before did not check the new index: have its commit look at the newest rows.
         store.changed_at = version
         database.unpruned[store] = None
+    store.arm_disposals()
     store.adopt_indexes(indexes)
 
 
 def _drop(database: SchemaOwner, store: TableStore) -> None:
     store.dropped = True
+    store.arm_disposals()
     database.unpruned.pop(store, None)
     database.memory_used -= store.size

@@ -34,23 +34,45 @@ class Composite(Protocol):
         ...
 
 
-class Disposal:
-    """An attribute that the owners of `contents` share. It frees them gradually when the last owner is freed."""
+Contents = dict[Any, Any] | Composite
 
+
+class Disposal:
+    """An attribute that the owners of `contents` share. Once armed, it frees them gradually with the last owner.
+
+    Python drops a KeyboardInterrupt that arrives in a finalizer, so only large contents get one.
+    """
+
+    __slots__ = ("_contents", "_finalizer")
+
+    def __init__(self, contents: Contents, expected_size: int = 0) -> None:
+        self._contents = contents
+        self._finalizer = _Finalizer(contents) if expected_size >= LARGE else None
+        self.arm()
+
+    def arm(self) -> None:
+        """Arm it if the contents have become large."""
+        if self._finalizer is None and _large_containers(self._contents):
+            self._finalizer = _Finalizer(self._contents)
+
+
+class _Finalizer:
     __slots__ = ("_contents",)
 
-    def __init__(self, contents: dict[Any, Any] | Composite) -> None:
+    def __init__(self, contents: Contents) -> None:
         self._contents = contents
 
     def __del__(self) -> None:
         try:
-            contents = self._contents
-            containers = [contents] * (len(contents) >= LARGE) if isinstance(contents, dict) else contents.containers()
-            if containers:
+            if containers := _large_containers(self._contents):
                 # Unlike `threading`, this takes no lock, which the code that the collector interrupted could hold.
                 _thread.start_new_thread(_free, (containers,))
         except (RuntimeError, TypeError, AttributeError):  # the interpreter is exiting, or `__init__` was interrupted
             pass
+
+
+def _large_containers(contents: Contents) -> list[Any]:
+    return [contents] * (len(contents) >= LARGE) if isinstance(contents, dict) else contents.containers()
 
 
 def _free(containers: list[Any]) -> None:

@@ -93,10 +93,10 @@ class Index:
 
     __slots__ = (
         "__weakref__",
-        "_disposal",
         "buckets",
         "columns",
         "definition",
+        "disposal",
         "entries",
         "finds_all",
         "gone",
@@ -179,7 +179,7 @@ class Index:
 
     def adopt(self, entries: ColumnEntries | GroupedEntries, disposal: Disposal | None = None) -> None:
         """Replace the entries. `disposal` is that of their other owner, if they have one."""
-        self._disposal = disposal or Disposal(entries)
+        self.disposal = disposal or Disposal(entries)
         self.entries = entries
         self.buckets: Mapping[Any, Any] = entries.buckets
         self.sorted_part: SortedBlocks | GroupedEntries = entries.ordered

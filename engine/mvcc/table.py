@@ -220,6 +220,12 @@ class TableStore:
         """Like `load`, but the caller also builds the primary index. `disposal` is that of the rows' other owner."""
         self.rows, self.size, self._disposal = rows, size, disposal or Disposal(rows)
 
+    def arm_disposals(self) -> None:
+        """Let the rows and indexes be freed gradually if they have grown large. DDL calls this before it drops them."""
+        self._disposal.arm()
+        for index in filter(None, (self.primary, *self.indexes.values())):
+            index.disposal.arm()
+
     def new_journal(self) -> Journal:
         """Record the changes of all later commits, for as long as the result is referenced."""
         self.apply = compile_and_apply

@@ -83,7 +83,7 @@ class AlteredTable:
 
     def keep(self, rows: dict[Key, Row]) -> Rows:
         """Set `source` to converted rows, and return them."""
-        self.source, self._disposal = rows, Disposal(rows)
+        self.source, self._disposal = rows, Disposal(rows, len(self.origin.rows))
         return rows
 
     def rows_by_new_key(self) -> dict[Key, Row]:

@@ -36,6 +36,7 @@ class ComputedValues:
             untrack_each(batch.values())
             by_key.update(batch)
             self._unpacked.append(batch)
+            self._disposal.arm()
 
     def extend(self, known: int, chunks: list[bytes]) -> Collection[Key]:
         """Add those of `chunks` that it lacks, and return the keys in the chunks after the first `known`."""
@@ -54,6 +55,7 @@ class ComputedValues:
             except (TypeError, ValueError) as problem:
                 raise ProtocolError(f"invalid column values: {problem}") from problem
             self._decoded += 1
+            self._disposal.arm()
         return self._by_key
 
     def chunks(self) -> list[bytes]:

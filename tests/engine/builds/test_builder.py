@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-import exdbsql.engine.query.prepare  # noqa: F401  # installs the compiler of index expressions
+import exdbsql.engine.query.prepare  # installs the compiler of index expressions
 from exdbsql.engine.builds import pacing, slices
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
 from exdbsql.engine.builds.table_build import Conversion
@@ -229,6 +229,21 @@ def test_rows_that_a_table_has_adopted_are_freed_only_with_that_table(monkeypatc
     del store
     gc.collect()
     assert sum(container is rows for container in started) == 1
+
+
+def test_only_a_large_table_gets_a_finalizer_when_it_is_dropped(monkeypatch):
+    monkeypatch.setattr(disposal, "LARGE", 3)
+    finalized = []
+    monkeypatch.setattr(disposal, "_Finalizer", finalized.append)
+    with exdbsql.connect() as con:
+        for rows, expected in ((2, []), (3, [3])):
+            con.execute("CREATE TABLE t (v int)")
+            con.commit()
+            con.execute("INSERT INTO t SELECT generate_series(1, ?)", (rows,))
+            con.commit()
+            con.execute("DROP TABLE t")
+            con.commit()
+            assert [len(contents) for contents in finalized] == expected
 
 
 def test_work_pauses_only_while_others_commit(indexing, monkeypatch):
