@@ -30,6 +30,9 @@ FILL = """INSERT INTO guestbook_entry
 SELECT 'old-' || n, 'text ' || n, timestamptz '2000-01-01Z' + n * interval '1 second' FROM generate_series(%s::int, %s::int) n"""
 RUNS_DDL = "SELECT FROM pg_stat_activity WHERE state = 'active' AND query ~ '^(ALTER TABLE|CREATE INDEX)'"
 BATCH_ROWS = 20_000
+# A node that restarts before the proxy marks it as down receives connections, and is a standby until it has caught up.
+CONNECTION_ERRORS = ("server closed the connection", "connection is closed", "session is read-only")
+MIGRATION_PATIENCE_S = 600
 
 
 def write_migrations(folder):
@@ -48,12 +51,15 @@ def write_migrations(folder):
 
 
 def migrate(folder, name):
-    """Run a migration, and repeat it if its connection is lost."""
+    """Run a migration, and repeat it while its connection is lost or refused."""
     command = [*MANAGE, "migrate", "guestbook", name, "--settings", "later_settings", "--pythonpath", folder]
-    first = subprocess.run(command, capture_output=True, text=True, check=False)
-    if first.returncode:
-        assert "server closed the connection" in first.stderr or "connection is closed" in first.stderr, first.stderr
-        subprocess.run(command, check=True)
+
+    def succeeds():
+        attempt = subprocess.run(command, capture_output=True, text=True, check=False)
+        assert not attempt.returncode or any(text in attempt.stderr for text in CONNECTION_ERRORS), attempt.stderr
+        return not attempt.returncode
+
+    eventually(succeeds, f"migration {name}", MIGRATION_PATIENCE_S)
 
 
 def wait_for_ddl(cluster, migration):
