@@ -2,69 +2,77 @@
 
 `__all__` lists the public API. Other names may change. :mod:`exdbsql.schema.errors` defines the exceptions, and
 :mod:`exdbsql.cluster.parameters` defines the cluster parameters.
+
+A name is imported on first use, so that a client of a server does not load the engine.
 """
 
-from exdbsql.api import connect, connect_async, discover, init_runtime, load_dictionary, open_database, restore
-from exdbsql.backup.information import BackupInfo
-from exdbsql.backup.verify import Verification, verify
-from exdbsql.cluster.information import ClusterInfo, ExchangeReport, MemberInfo, NodeInfo, QuorumReport
-from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, ClusterWindow, ModeMask
-from exdbsql.common.notifications import Notification
-from exdbsql.common.result import ColumnInfo, Result
-from exdbsql.database.database import Database
-from exdbsql.dbapi.async_connection import AsyncConnection
-from exdbsql.dbapi.async_cursor import AsyncCursor
-from exdbsql.dbapi.connection import Connection
-from exdbsql.dbapi.cursor import Cursor
-from exdbsql.dbapi.row_factories import RowFactory, dict_row, namedtuple_row, tuple_row
-from exdbsql.dbapi.type_objects import (
-    BINARY,
-    DATETIME,
-    NUMBER,
-    ROWID,
-    STRING,
-    Binary,
-    Date,
-    DateFromTicks,
-    Time,
-    TimeFromTicks,
-    Timestamp,
-    TimestampFromTicks,
-    apilevel,
-    paramstyle,
-    threadsafety,
-)
-from exdbsql.schema.errors import (
-    BusyError,
-    ClusterError,
-    ClusterStoppedError,
-    CommitOutcomeUnknownError,
-    ConflictError,
-    DatabaseError,
-    DataError,
-    DdlNotSupportedError,
-    DuplicateNodeIdError,
-    Error,
-    IncompatibleModeError,
-    IntegrityError,
-    InterfaceError,
-    InternalError,
-    InvalidParameterError,
-    NoQuorumError,
-    NotClusterError,
-    NotSupportedError,
-    OperationalError,
-    ProgrammingError,
-    ProtocolError,
-    SyncError,
-    Warning,
-)
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.server.shared_database import SharedDatabase
+from importlib import import_module
+from importlib.util import find_spec
+from typing import TYPE_CHECKING
 
-DEBUG_OUTPUT = ModeMask.DEBUG_OUTPUT
-EARLY_DATA_SEND = ModeMask.EARLY_DATA_SEND
-START_DETACHED = ModeMask.START_DETACHED
+if TYPE_CHECKING:
+    from exdbsql.api import discover, init_runtime, load_dictionary, open_database, restore
+    from exdbsql.backup.information import BackupInfo
+    from exdbsql.backup.verify import Verification, verify
+    from exdbsql.cluster.information import ClusterInfo, ExchangeReport, MemberInfo, NodeInfo, QuorumReport
+    from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, ClusterWindow, ModeMask
+    from exdbsql.common.notifications import Notification
+    from exdbsql.common.result import ColumnInfo, Result
+    from exdbsql.connecting import connect, connect_async
+    from exdbsql.database.database import Database
+    from exdbsql.dbapi.async_connection import AsyncConnection
+    from exdbsql.dbapi.async_cursor import AsyncCursor
+    from exdbsql.dbapi.connection import Connection
+    from exdbsql.dbapi.cursor import Cursor
+    from exdbsql.dbapi.row_factories import RowFactory, dict_row, namedtuple_row, tuple_row
+    from exdbsql.dbapi.type_objects import (
+        BINARY,
+        DATETIME,
+        NUMBER,
+        ROWID,
+        STRING,
+        Binary,
+        Date,
+        DateFromTicks,
+        Time,
+        TimeFromTicks,
+        Timestamp,
+        TimestampFromTicks,
+        apilevel,
+        paramstyle,
+        threadsafety,
+    )
+    from exdbsql.schema.errors import (
+        BusyError,
+        ClusterError,
+        ClusterStoppedError,
+        CommitOutcomeUnknownError,
+        ConflictError,
+        DatabaseError,
+        DataError,
+        DdlNotSupportedError,
+        DuplicateNodeIdError,
+        Error,
+        IncompatibleModeError,
+        IntegrityError,
+        InterfaceError,
+        InternalError,
+        InvalidParameterError,
+        NoQuorumError,
+        NotClusterError,
+        NotSupportedError,
+        OperationalError,
+        ProgrammingError,
+        ProtocolError,
+        SyncError,
+        Warning,
+    )
+    from exdbsql.schema.model.dictionary import Dictionary
+    from exdbsql.server.shared_database import SharedDatabase
+
+    DEBUG_OUTPUT = ModeMask.DEBUG_OUTPUT
+    EARLY_DATA_SEND = ModeMask.EARLY_DATA_SEND
+    START_DETACHED = ModeMask.START_DETACHED
 
 __all__ = [
     "BINARY",
@@ -142,3 +150,45 @@ __all__ = [
     "tuple_row",
     "verify",
 ]
+
+# The modules that define the names of `__all__`, searched in order. Those from `api` on load the engine.
+_MODULES = (
+    "schema.errors",
+    "cluster.parameters",
+    "cluster.information",
+    "backup.information",
+    "common.notifications",
+    "common.result",
+    "dbapi.row_factories",
+    "dbapi.type_objects",
+    "dbapi.cursor",
+    "dbapi.async_cursor",
+    "connecting",
+    "api",
+    "backup.verify",
+)
+_MODES = ("DEBUG_OUTPUT", "EARLY_DATA_SEND", "START_DETACHED")
+
+
+def _resolve(name: str) -> object:
+    if name in _MODES:
+        return getattr(_resolve("ModeMask"), name)
+    modules = (import_module(f"{__name__}.{module}") for module in _MODULES)
+    return next(getattr(module, name) for module in modules if hasattr(module, name))
+
+
+if not TYPE_CHECKING:  # or type checkers would accept every attribute
+
+    def __getattr__(name: str) -> object:
+        if name in __all__:
+            globals()[name] = _resolve(name)
+        elif name in ("schema", "cluster"):  # `import exdbsql` provides the two modules that the docstring names
+            _resolve("ClusterParams")
+        elif name.isidentifier() and not name.startswith("_") and find_spec(f"{__name__}.{name}"):
+            import_module(f"{__name__}.{name}")
+        else:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return globals()[name]
+
+    def __dir__() -> list[str]:
+        return sorted({*__all__, *(name for name in globals() if name.startswith("__"))})

@@ -1,13 +1,11 @@
-"""Entry points: `init_runtime`, `load_dictionary`, `open_database`, `connect`, `restore` and `discover`.
+"""Entry points: `init_runtime`, `load_dictionary`, `open_database`, `restore` and `discover`.
 
 `init_runtime` declares the kinds of database that the process uses. Later calls are checked against it, so that an
-application never gets an in-memory database instead of a durable one. `connect` does not need it. Without a target,
-`connect` creates a private in-memory database that closes with the connection.
+application never gets an in-memory database instead of a durable one.
 
 Transaction managers other than MVCC raise NotSupportedError.
 """
 
-import asyncio
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -15,11 +13,10 @@ from typing import Any, Final, Literal, overload
 
 import platformdirs
 
-from exdbsql.backup.files import PathName, as_path
+from exdbsql.backup.files import as_path
 from exdbsql.backup.in_memory import StagedBackup, open_staged
-from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.information import BackupInfo, PathName, Progress
 from exdbsql.backup.restore import Destination, restore_backup, warn_of_unused_data
-from exdbsql.client.remote_session import connect_remote
 from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
 from exdbsql.cluster.host.incarnations import usable
 from exdbsql.cluster.host.node import ClusterNode
@@ -27,12 +24,8 @@ from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters
 from exdbsql.cluster.threads import callbacks
 from exdbsql.cluster.transport.discover import discover as discover_members
-from exdbsql.common.address import is_remote_target
 from exdbsql.database.database import Database
-from exdbsql.database.folders import TARGETS, connect_folder
 from exdbsql.database.startup_schema import load_startup_schema, split_seed
-from exdbsql.dbapi.async_connection import AsyncConnection
-from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.replication.cluster_seed import ClusterSeed
@@ -383,51 +376,6 @@ def join_cluster(
         send_early=bool(params.mode_mask & ModeMask.EARLY_DATA_SEND),
     )
     return replication
-
-
-def connect(target: str | Path | None = None, *, plain_values: bool = False) -> Connection:
-    """Open a connection.
-
-    Args:
-        target: None or "" creates an in-memory database that closes with the connection. ``exdb://host:port/`` connects
-            to a server, and ``exdb://h1:p1,h2:p2/`` to the first that responds; :mod:`exdbsql.client.options` lists the
-            URL options. ``exdb:///NAME`` connects to a database opened with ``is_shm=True``. A directory path opens a
-            durable database (:mod:`exdbsql.database.folders`).
-        plain_values: return dict, list, str and timedelta in place of the database's own classes.
-
-    Raises:
-        InterfaceError: the target is invalid.
-        OperationalError: no node responds (08001), or the directory is in use (55006), damaged (XX001) or inaccessible
-            (58030).
-    """
-    _check_bool("plain_values", plain_values)
-    connection = _connect(target)
-    connection.plain_values = plain_values
-    return connection
-
-
-def _connect(target: str | Path | None) -> Connection:
-    if target is None or target == "":
-        return _PrivateDatabase("memory", Engine(Dictionary())).connect()
-    if isinstance(target, Path) or (isinstance(target, str) and not is_remote_target(target)):
-        return connect_folder(target)
-    if not isinstance(target, str):
-        raise InterfaceError(f"target: expected text or a path, got {type(target).__name__} {target!r}", hint=TARGETS)
-    return Connection(connect_remote(target))
-
-
-async def connect_async(target: str | Path | None = None, *, plain_values: bool = False) -> AsyncConnection:
-    """A connection for the tasks of the running event loop; arguments and errors are those of :func:`connect`."""
-    return AsyncConnection(await asyncio.to_thread(connect, target, plain_values=plain_values))
-
-
-class _PrivateDatabase(Database):
-    """The database of `connect()`: it goes with its last session."""
-
-    def forget(self, session: Any) -> None:
-        super().forget(session)
-        if not self.n_sessions:
-            self.close()
 
 
 def restore(

@@ -1,6 +1,6 @@
 """Python programs in processes of their own that start at once, for tests that need many of them.
 
-To import exdbsql takes a second of the CPU, which was most of what tests with real processes cost. So a few interpreters that have it
+To import the engine takes a second of the CPU, which was most of what tests with real processes cost. So a few interpreters that have it
 imported already wait, and fork for each program. `Popen` and `run` are those of `subprocess`, and so is what they start: a child of the test,
 with the arguments, folder, environment and files that it was given, which can be paused and killed like any other.
 

@@ -12,7 +12,7 @@ SERIALIZABLE transaction is open.
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
@@ -28,7 +28,6 @@ from exdbsql.schema.model.table import TableKind
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
-SERIALIZABLE: Final = "serializable"
 
 Changed = Sequence[tuple[TableStore, Mapping[Key, Row | None]]]
 

@@ -25,13 +25,10 @@ from exdbsql.engine.txn.interruption import finish_publication
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
-from exdbsql.engine.txn.serializable import (
-    SERIALIZABLE,
-    RecentChanges,
-    SerializableTransaction,
-)
+from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction
 from exdbsql.engine.txn.table_code import SchemaCode
-from exdbsql.engine.txn.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.overrides import Overrides
 from exdbsql.schema.base.persistent_map import PersistentMap

@@ -42,8 +42,6 @@ from exdbsql.schema.sqlstate import NO_ACTIVE_SQL_TRANSACTION, READ_ONLY_SQL_TRA
 if TYPE_CHECKING:
     from exdbsql.engine.txn.lock_needs import LockNeeds
     from exdbsql.engine.txn.state import EngineState
-READ_COMMITTED: Final = "read committed"
-REPEATABLE_READ: Final = "repeatable read"
 
 _FEW: Final = 8
 """Up to this number of rows, separate checks are faster than the check of a batch."""

@@ -15,8 +15,7 @@ from exdbsql.schema.errors import InvalidParameterError
 UNFINISHED: Final = ".partial"
 SYNC_BYTES: Final = 4 << 20
 """Data is synced in steps of this size, because one large sync would delay the log's syncs on the same disk."""
-
-PathName = str | os.PathLike[str]
+from exdbsql.backup.information import PathName
 
 
 def as_path(name: PathName) -> Path:

@@ -1,8 +1,14 @@
 """Values that describe backups to applications and to monitoring."""
 
+import os
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
+
+PathName = str | os.PathLike[str]
 
 Progress = Callable[[int, int], object]
 """Receives the amount of work done and the total. An exception that it raises stops the work."""
@@ -43,3 +49,8 @@ class ScheduleStatus:
     last_error: str | None = None
     successes: int = 0
     failures: int = 0
+
+
+def canceled() -> OperationalError:
+    """The error of a canceled backup."""
+    return OperationalError("canceling backup due to user request", sqlstate=sqlstate.QUERY_CANCELED)

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from exdbsql.backup.files import UNFINISHED, file_errors
-from exdbsql.backup.information import ScheduleStatus
-from exdbsql.backup.source import BackupSource, canceled
+from exdbsql.backup.information import ScheduleStatus, canceled
+from exdbsql.backup.source import BackupSource
 from exdbsql.backup.writer import write_backup
 from exdbsql.schema.base.disk_sync import make_folder, sync_folder
 from exdbsql.schema.errors import Error

@@ -8,14 +8,13 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from exdbsql.backup.file_format import MANIFEST, REPLICATED, Manifest, chunk_summary, encode, info_to_bytes
-from exdbsql.backup.information import BackupInfo, ScheduleStatus
+from exdbsql.backup.information import BackupInfo, ScheduleStatus, canceled
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.replication.backup_marks import MARK, missed_mark
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, OperationalError, ProtocolError
+from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack
@@ -80,11 +79,6 @@ class BackupSource:
             yield info_to_bytes(manifest.info)
             for piece in _in_pieces(encode(snapshot.records(manifest))):
                 yield [piece, snapshot.rows_read]
-
-
-def canceled() -> OperationalError:
-    """The error of a canceled backup."""
-    return OperationalError("canceling backup due to user request", sqlstate=sqlstate.QUERY_CANCELED)
 
 
 class _Snapshot:

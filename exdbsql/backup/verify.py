@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any
 
 from exdbsql.backup.file_format import REPLICATED, open_backup
-from exdbsql.backup.files import PathName, as_path, file_errors
+from exdbsql.backup.files import as_path, file_errors
 from exdbsql.backup.in_memory import BACKUP, read_settings
-from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.information import BackupInfo, PathName, Progress
 from exdbsql.backup.trial_recovery import recover_node, recover_standalone
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.log.wal import NODE_FORMAT, LogReader

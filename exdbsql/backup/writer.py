@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Any
 
 from exdbsql.backup.file_format import DIGEST_BYTES, MAGIC, info_from_bytes
-from exdbsql.backup.files import PathName, as_path, atomic_file, file_errors
-from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.files import as_path, atomic_file, file_errors
+from exdbsql.backup.information import BackupInfo, PathName, Progress
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import BusyError, Error, OperationalError
 

@@ -13,7 +13,7 @@ not to be replicated. `resume` starts a new session on another host of the targe
 import itertools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.client.hosts import Greeting, Hosts
 from exdbsql.client.options import read_options
@@ -44,7 +44,9 @@ from exdbsql.schema.errors import (
     OperationalError,
     ProtocolError,
 )
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
 
 MANY_TABLES: Final = 1000
 READ_AHEAD_PAGES: Final = 8
@@ -190,8 +192,10 @@ class RemoteSession:
         self._ask("autocommit", value)
         self._autocommit = value
 
-    def dictionary(self) -> Dictionary:
+    def dictionary(self) -> "Dictionary":
         """The database's dictionary as it is now."""
+        from exdbsql.schema.model.dictionary import dictionary_from_wire  # loads the SQL parser
+
         return dictionary_from_wire(self._ask("dictionary"))
 
     def receive_notifications(self, timeout_s: float) -> list[Notification]:

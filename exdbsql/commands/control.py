@@ -45,6 +45,7 @@ from exdbsql.commands.prepared import Deallocate, Execute, Prepare, read_dealloc
 from exdbsql.commands.roles import AccessText, access_text
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_names
+from exdbsql.schema.base.isolation_levels import REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
@@ -54,10 +55,6 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import OnCommit
 from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.token_reader import TokenReader
-
-READ_COMMITTED = "read committed"
-REPEATABLE_READ = "repeatable read"
-SERIALIZABLE = "serializable"
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,6 @@ from functools import cache
 from importlib.metadata import version
 from typing import Final
 
-from exdbsql.commands.control import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.commands.setting_types import (
     Setting,
     amount,
@@ -27,6 +26,7 @@ from exdbsql.commands.tuning_settings import TUNING
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import python_encoding
 from exdbsql.schema.base.identifiers import quote_names
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.search_path import split_identifiers
 from exdbsql.schema.values.session_zone import parse_zone

@@ -2,9 +2,8 @@
 
 from typing import Any
 
-from exdbsql.engine.query.semantics.parameters import no_sequence
 from exdbsql.schema.errors import InterfaceError
-from exdbsql.schema.values.adaptation import adapt
+from exdbsql.schema.values.adaptation import adapt, no_sequence
 
 
 def check_text(sql: object) -> None:

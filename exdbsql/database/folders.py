@@ -1,4 +1,4 @@
-"""Opens durable databases by directory: ``connect("path/to/folder")``.
+"""Opens the databases that close with their last connection: ``connect()`` and ``connect("path/to/folder")``.
 
 Only one process can open a directory at a time. Its connections share one database, which closes with its last session.
 A missing directory is created. A directory with unrelated contents is rejected, because the path is probably mistyped.
@@ -10,13 +10,29 @@ from typing import Any, Final
 from exdbsql.common.address import parse_address
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.log.wal import is_free
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.schema.model.dictionary import Dictionary
 
 TARGETS: Final = "connect() opens a database in memory, connect('path/to/folder') a durable one, connect('exdb://host:port/') a node over the network"
+
+
+class _PrivateDatabase(Database):
+    """The database of `connect()`: it goes with its last session."""
+
+    def forget(self, session: Any) -> None:
+        super().forget(session)
+        if not self.n_sessions:
+            self.close()
+
+
+def connect_private() -> Connection:
+    """A connection to a new in-memory database."""
+    return _PrivateDatabase("memory", Engine(Dictionary())).connect()
 
 
 class _FolderDatabase(Database):

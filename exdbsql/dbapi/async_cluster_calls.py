@@ -10,15 +10,15 @@ import contextlib
 import threading
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Sequence
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
-from exdbsql.backup.files import PathName
-from exdbsql.backup.information import BackupInfo, Progress
-from exdbsql.backup.source import canceled
+from exdbsql.backup.information import BackupInfo, PathName, Progress, canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.dbapi.connection import Connection
-from exdbsql.session.session import Session
+
+if TYPE_CHECKING:
+    from exdbsql.session.session import Session
 
 T = TypeVar("T")
 
@@ -28,7 +28,7 @@ class AsyncClusterCalls(ABC):
 
     _connection: Connection
     _loop: asyncio.AbstractEventLoop
-    _here: Session | None
+    _here: "Session | None"
     _call_lock: asyncio.Lock
     _left: asyncio.Task[Any] | None = None
     """What was last left to itself, because the task that waited for it was cancelled."""

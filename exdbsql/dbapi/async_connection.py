@@ -21,8 +21,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from types import TracebackType
-from typing import Any, Final, NoReturn, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NoReturn, Self, TypeVar, cast
 
+from exdbsql.client.remote_session import RemoteSession
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.fibers import Fiber, Fibers
 from exdbsql.common.interface import DISCONNECTED
@@ -34,7 +35,9 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.dbapi.retry import check_arguments, pauses, run_transaction, within_another
 from exdbsql.dbapi.row_factories import RowFactory
 from exdbsql.schema.errors import InterfaceError, OperationalError
-from exdbsql.session.session import Session
+
+if TYPE_CHECKING:
+    from exdbsql.session.session import Session
 
 T = TypeVar("T")
 
@@ -67,7 +70,7 @@ class AsyncConnection(AsyncClusterCalls):
             ) from None
         self._connection = connection
         session = self._session = connection.session
-        self._here = session if isinstance(session, Session) else None
+        self._here = None if isinstance(session, RemoteSession) else cast("Session", session)
         self._call_lock = asyncio.Lock()
         self._transaction = asyncio.Lock()
         self._transaction_call: object = None

@@ -16,10 +16,7 @@ from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Any, NoReturn, Self, TypeVar
 
-from exdbsql.backup.files import PathName
-from exdbsql.backup.information import BackupInfo, Progress
-from exdbsql.backup.source import canceled
-from exdbsql.backup.writer import write_backup
+from exdbsql.backup.information import BackupInfo, PathName, Progress, canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.call_arguments import (
@@ -245,6 +242,8 @@ class Connection:
                 progress(done, total)
             if self._cancellations != cancellations:
                 raise canceled()
+
+        from exdbsql.backup.writer import write_backup
 
         return write_backup(self._cluster.backup, path, all_nodes, report)
 

@@ -9,7 +9,6 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NoReturn, Self
 
-from exdbsql.commands.control import parse_control
 from exdbsql.commands.copy.statement import Copy as Statement
 from exdbsql.common.result import Answer, Parameters, Row
 from exdbsql.common.statement_arguments import check_text
@@ -99,6 +98,8 @@ class Cursor:
         self._check_open()
         self._forget()
         check_text(sql)
+        from exdbsql.commands.control import parse_control
+
         statement = parse_control(sql)
         if not isinstance(statement, Statement) or statement.file is not None:
             raise ProgrammingError(

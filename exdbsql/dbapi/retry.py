@@ -18,8 +18,8 @@ from contextlib import suppress
 from typing import Protocol, TypeVar
 
 from exdbsql.cluster.threads import fibers
-from exdbsql.commands.control import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.common.interface import DISCONNECTED
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.errors import (
     ClusterStoppedError,
     CommitOutcomeUnknownError,

@@ -2,13 +2,15 @@
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-from exdbsql.commands.control import READ_COMMITTED
 from exdbsql.commands.setting_definitions import SETTINGS
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.session.session import Session
+
+if TYPE_CHECKING:
+    from exdbsql.session.session import Session
 
 SERVER_VERSION: Final = "15.0"
 EXTENSION_PREFIX: Final = "_pq_."
@@ -28,7 +30,7 @@ _REPORTED: Final = (
 )
 
 
-def apply_startup(session: Session, parameters: Mapping[str, str]) -> None:
+def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
     """Set the session's defaults. The client's values override the role's, which override the protocol's."""
     if parameters.get("replication", "off").lower() not in ("off", "false", "no", "0"):
         raise NotSupportedError("replication connections are not supported")
@@ -60,7 +62,7 @@ def parse_options(text: str) -> Iterator[tuple[str, str]]:
         yield name.lower().replace("-", "_"), value
 
 
-def reported(session: Session) -> dict[str, str]:
+def reported(session: "Session") -> dict[str, str]:
     """The values that a client must be told when they change."""
     settings = session.settings
     return {name: settings.get(name.lower()) for name in _REPORTED}

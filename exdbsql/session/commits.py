@@ -15,8 +15,9 @@ from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_con
 from exdbsql.engine.txn.catalogs import Step
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
-from exdbsql.engine.txn.transaction import REPEATABLE_READ, Transaction
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.isolation_levels import REPEATABLE_READ
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.concurrency_guard import ConcurrencyGuard

@@ -24,7 +24,8 @@ from exdbsql.commands.definition_use import uses_definitions
 from exdbsql.commands.settings import Settings
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.durability.storage import Storage
-from exdbsql.engine.txn.transaction import READ_COMMITTED, Transaction
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.table import TableKind
 from exdbsql.session.concurrency_guard import ConcurrencyGuard

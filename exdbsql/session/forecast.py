@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from exdbsql.commands.control import READ_COMMITTED
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.common.result import Parameters
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types.value_size import room_behind
 from exdbsql.session.consistency import Consistency

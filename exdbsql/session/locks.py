@@ -33,9 +33,9 @@ from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.lock_needs import LockNeeds, Need, Needs, changed_row, rows_of
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.row_locker import is_written_by_others
-from exdbsql.engine.txn.serializable import SERIALIZABLE
-from exdbsql.engine.txn.transaction import READ_COMMITTED, Savepoint, Transaction
+from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY, RELATIONS, SHARED
 from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError
 from exdbsql.schema.model.table import REPLICATED

@@ -8,9 +8,9 @@ import secrets
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from exdbsql.commands.control import READ_COMMITTED, SERIALIZABLE
 from exdbsql.engine.txn.shared_snapshots import ExportedSnapshot, export_snapshot, import_snapshot
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
 
 if TYPE_CHECKING:

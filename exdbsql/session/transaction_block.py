@@ -14,11 +14,11 @@ from exdbsql.commands.settings import Settings, Values
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.codegen.write_fast_path import LOGS
 from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.serializable import SERIALIZABLE
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.isolation_levels import SERIALIZABLE
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.session.locks import NO_LOCKS, Mark, SessionLocks

@@ -6,10 +6,11 @@ BEGIN and SET TRANSACTION override the session default. SET SESSION CHARACTERIST
 
 from typing import Final
 
-from exdbsql.commands.control import READ_COMMITTED, Modes
+from exdbsql.commands.control import Modes
 from exdbsql.commands.setting_definitions import check_mode
 from exdbsql.commands.settings import Settings
 from exdbsql.engine.query.codegen.write_fast_path import LOCKS, LOGS
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 
 UNSPECIFIED: Final = Modes()
 

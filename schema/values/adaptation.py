@@ -14,7 +14,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values.array import MAX_DIMENSIONS
 from exdbsql.schema.values.interval import MONTHS_PER_YEAR, Interval, interval_out_of_range
 
@@ -127,3 +127,9 @@ def _timedelta64(value: Any) -> Any:
     if unit == "generic":
         raise DataError("a timedelta64 parameter needs a unit", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
     raise interval_out_of_range()
+
+
+def no_sequence(values: object) -> ProgrammingError:
+    """The error for parameters that have no order or no length: a single value, a string, a set or a generator."""
+    message = f"parameters must be a sequence such as (value,), not one {type(values).__name__}"
+    return ProgrammingError(message, sqlstate="07001")

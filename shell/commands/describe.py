@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.connection.database import Result
 from exdbsql.shell.execution import executor
@@ -161,6 +160,8 @@ def list_types(context: Context, argument: str) -> None:
 
 def list_functions(context: Context, argument: str) -> None:
     """``\\df [PATTERN]``: SQL cannot create functions, so it lists the built-in ones with fixed argument types."""
+    from exdbsql.engine.query.functions.registry import REGISTRY
+
     rows = {
         (
             name,

@@ -14,7 +14,6 @@ from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 from exdbsql.shell.execution.copying import copy_with_file, opened_file
-from exdbsql.shell.execution.dump import write_dump
 from exdbsql.shell.render.progress import progress_bar
 
 _GROUP = "Files"
@@ -62,6 +61,8 @@ def dump(context: Context, argument: str) -> None:
         file = stack.enter_context(opened_file(_file_name(argument), replacing)) if argument else None
         progress = stack.enter_context(progress_bar("dump")) if file else lambda done, total: None
         write = file.write if file else lambda data: context.output.write(data.decode())
+        from exdbsql.shell.execution.dump import write_dump
+
         warnings = context.link.call(lambda con: write_dump(cast(Connection, con), write, progress), "")
     for warning in warnings:
         context.output.complain(f"WARNING: {warning}")

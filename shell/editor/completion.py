@@ -17,7 +17,7 @@ from prompt_toolkit.document import Document
 from exdbsql.commands.setting_definitions import SETTINGS
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.connection.words import Word, inside_literal, unquoted, words
-from exdbsql.shell.editor.vocabulary import FUNCTIONS, KEYWORDS
+from exdbsql.shell.editor.vocabulary import KEYWORDS, function_names
 from exdbsql.shell.execution.catalog import Catalog, CatalogKeeper, quoted_name
 from exdbsql.shell.execution.sql_help import STATEMENTS
 from exdbsql.shell.render.settings import BY_NAME, FORMATS, Settings
@@ -168,7 +168,7 @@ def candidates_after(
         columns = dict.fromkeys(column for table in tables for column in catalog.tables[table])
         yield "column", map(quoted_name, columns)
         yield "table", table_names
-        yield "function", FUNCTIONS
+        yield "function", function_names()
     yield "keyword", _cased(KEYWORDS, typed)
 
 

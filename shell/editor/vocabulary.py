@@ -1,10 +1,8 @@
 """Keywords and function names for completion and highlighting, taken from the help and the engine."""
 
 import re
+from functools import cache
 
-from exdbsql.engine.query.binder.special_functions import FORMS
-from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
-from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.shell.execution.sql_help import STATEMENTS
 
 _KEYWORDS = """
@@ -29,15 +27,13 @@ _OF_THE_HELP = (word for _, syntax in STATEMENTS.values() for word in re.findall
 KEYWORDS = tuple(dict.fromkeys((*_KEYWORDS.split(), *_OWN_KEYWORDS.split(), *_OF_THE_HELP)))
 """Everything that may be completed as a keyword, PostgreSQL's words and ours."""
 
-FUNCTIONS = tuple(
-    dict.fromkeys(
-        (
-            *_FUNCTIONS.split(),
-            *sorted(
-                name
-                for name in {*REGISTRY.functions, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS}
-                if not name.startswith("pg_")
-            ),
-        )
-    )
-)
+
+@cache
+def function_names() -> tuple[str, ...]:
+    """The functions to complete, common ones first. The first call loads the engine."""
+    from exdbsql.engine.query.binder.special_functions import FORMS
+    from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
+    from exdbsql.engine.query.functions.registry import REGISTRY
+
+    names = {*REGISTRY.functions, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS}
+    return tuple(dict.fromkeys((*_FUNCTIONS.split(), *sorted(name for name in names if not name.startswith("pg_")))))

@@ -16,13 +16,13 @@ from typing import BinaryIO, cast
 
 import click
 
-from exdbsql.commands.control import parse_control
 from exdbsql.commands.copy.records import END_OF_DATA
 from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.common.result import Result, result_of
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.base.encodings import BYTE_ORDER_MARK
+from exdbsql.schema.base.statements import first_word
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import Error
 from exdbsql.shell.execution.context import CommandError, Context
@@ -33,13 +33,22 @@ _LARGE = 1024 * 1024
 """From so many bytes on, loading a file shows its progress."""
 
 
+def _parse_copy(sql: str) -> Copy | None:
+    if first_word(sql) != "COPY":
+        return None
+    from exdbsql.commands.control import parse_control  # loads the SQL parser
+
+    statement = parse_control(sql)
+    return statement if isinstance(statement, Copy) else None
+
+
 def stream_copy(sql: str) -> Copy | None:
     """The COPY with STDIN or STDOUT that `sql` is, or None."""
     try:
-        statement = parse_control(sql)
+        statement = _parse_copy(sql)
     except Error:
         return None  # the database says what is wrong with it
-    return statement if isinstance(statement, Copy) and statement.file is None else None
+    return statement if statement is not None and statement.file is None else None
 
 
 def run_stream_copy(context: Context, copy: Copy, sql: str) -> Result:
@@ -163,8 +172,8 @@ def _without_parquet_option(sql: str) -> str | None:
 def _copy_parquet(context: Context, sql: str, name: str | None) -> Result:
     from exdbsql.shell.execution.parquet import load_parquet, save_parquet
 
-    copy = parse_control(sql)
-    if name is None or not isinstance(copy, Copy):
+    copy = _parse_copy(sql)
+    if name is None or copy is None:
         raise CommandError("FORMAT parquet needs a file name")
     work = load_parquet if copy.is_from else save_parquet
     with opened_file(name, (lambda path: path.open("rb")) if copy.is_from else replacing) as file:

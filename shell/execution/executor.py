@@ -9,7 +9,6 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from exdbsql.commands.control import SetVariable, parse_control
 from exdbsql.schema.base.encodings import python_encoding
 from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.errors import Error
@@ -77,6 +76,8 @@ def run_statement(context: Context, sql: str, where: str = "") -> Outcome:
     if result.tag.partition(" ")[0] in _CHANGES_NAMES:
         context.catalog.refresh(context.link)
     if result.tag in ("SET", "RESET") and context.script is not None:
+        from exdbsql.commands.control import SetVariable, parse_control
+
         match parse_control(sql):
             case SetVariable("client_encoding" | "all", value):
                 context.script.encoding = python_encoding(value or "") or "utf-8"

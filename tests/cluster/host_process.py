@@ -9,7 +9,6 @@ import subprocess
 import sys
 import threading
 from collections.abc import Sequence
-from importlib.util import find_spec, module_from_spec
 from pathlib import Path
 from typing import Any
 
@@ -76,17 +75,9 @@ class NodeProcess:
                 stream.close()
 
 
-def _import_no_engine() -> None:
-    """Leave the package's own module unrun: it imports the SQL engine, which costs more than a second, and a cluster's node needs none of it."""
-    spec = find_spec("exdbsql")
-    assert spec is not None
-    sys.modules["exdbsql"] = module_from_spec(spec)
-
-
 def _serve(settings: dict[str, Any]) -> None:
     sys.path.insert(0, str(ROOT))
     sys.path += [str(ROOT / "tests"), str(ROOT / "examples")]  # as tests/conftest.py has it
-    _import_no_engine()
     from exdbsql.cluster.parameters import ClusterNodeParams
     from tests.cluster.host_clusters import HostedNode
     from tests.cluster.host_disks import FileDisk

@@ -25,7 +25,7 @@ def _runtime() -> Iterator[None]:
 def test_the_public_list_is_what_it_is() -> None:
     """Whoever changes this list changes what users may rely on."""
     assert sorted(exdb.__all__) == sorted(set(exdb.__all__))
-    public = {name for name, value in vars(exdb).items() if not name.startswith("_")}
+    public = {name for name in dir(exdb) if not name.startswith("_")}
     modules = {name for name in public if isinstance(getattr(exdb, name), types.ModuleType)}
     assert public - modules == set(exdb.__all__)
 

@@ -12,7 +12,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import DOUBLE, NUMERIC, SqlType
-from exdbsql.schema.values.adaptation import adapt_all
+from exdbsql.schema.values.adaptation import adapt_all, no_sequence
 from exdbsql.schema.values.special_numbers import special
 
 Parameters: TypeAlias = Sequence[Any] | Mapping[str, Any]
@@ -116,11 +116,6 @@ def in_order(placeholders: Placeholders, given: Parameters | None) -> Sequence[A
             f"but {_counted(len(values), 'value')} {'was' if len(values) == 1 else 'were'} given"
         )
     return adapt_all(values)
-
-
-def no_sequence(values: object) -> ProgrammingError:
-    """The error for parameters that have no order or no number: one value, one text, a set, a generator."""
-    return _wrong(f"parameters must be a sequence such as (value,), not one {type(values).__name__}")
 
 
 def _counted(count: int, what: str) -> str:

@@ -18,8 +18,8 @@ from exdbsql.commands.copy.decoding import Decoder
 from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.records import END_OF_DATA, Records, check_ends
 from exdbsql.commands.copy.text_format import invalid_bytes, split_text, unescaped
-from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.gc_untracking import untrack
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
 from exdbsql.schema.types.sql_types import SqlType

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
-from exdbsql.api import connect
 from exdbsql.common.address import is_remote_target, parse_target
 from exdbsql.common.result import ColumnInfo
+from exdbsql.connecting import connect
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import (

@@ -16,7 +16,6 @@ from sqlalchemy.sql.compiler import InsertmanyvaluesSentinelOpts
 from sqlalchemy.util import await_only
 
 import exdbsql
-from exdbsql.api import open_in_memory
 from exdbsql.integrations.sqlalchemy.async_adapter import AsyncAdapter
 from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES
 from exdbsql.integrations.sqlalchemy.inserts import StatementCompiler, as_executemany
@@ -100,6 +99,8 @@ class Dialect(PGDialect):
             return exdbsql.connect(target)
         with self._memory_lock:
             if self._memory is None:
+                from exdbsql.api import open_in_memory
+
                 self._memory = open_in_memory("memory", exdbsql.Dictionary(), None, None, None, False)
         return self._memory.connect()
 

@@ -14,9 +14,10 @@ from exdbsql.engine.mvcc import definition_compiler
 from exdbsql.engine.mvcc.gc_tuning import BULK
 from exdbsql.engine.txn import certification
 from exdbsql.engine.txn.certification import WINDOW
-from exdbsql.engine.txn.serializable import SERIALIZABLE, SerializableTransaction
+from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
+from exdbsql.schema.base.isolation_levels import SERIALIZABLE
 from exdbsql.schema.errors import (
     ConflictError,
     DataError,

@@ -7,10 +7,11 @@ import pytest
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.engine.txn.serializable import SERIALIZABLE, SerializableTransaction
+from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.serialized_read_set import MAX_GUARDED, serialize_reads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.schema.base.isolation_levels import SERIALIZABLE
 from exdbsql.schema.errors import ConflictError, IntegrityError, NotSupportedError
 
 DDL = """

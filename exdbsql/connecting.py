@@ -1,0 +1,51 @@
+"""`connect` and `connect_async`. They do not need `init_runtime`, and only an embedded target loads the engine."""
+
+import asyncio
+from pathlib import Path
+
+from exdbsql.client.remote_session import connect_remote
+from exdbsql.common.address import is_remote_target
+from exdbsql.dbapi.async_connection import AsyncConnection
+from exdbsql.dbapi.connection import Connection
+from exdbsql.schema.errors import InterfaceError, InvalidParameterError
+
+
+def connect(target: str | Path | None = None, *, plain_values: bool = False) -> Connection:
+    """Open a connection.
+
+    Args:
+        target: None or "" creates an in-memory database that closes with the connection. ``exdb://host:port/`` connects
+            to a server, and ``exdb://h1:p1,h2:p2/`` to the first that responds; :mod:`exdbsql.client.options` lists the
+            URL options. ``exdb:///NAME`` connects to a database opened with ``is_shm=True``. A directory path opens a
+            durable database (:mod:`exdbsql.database.folders`).
+        plain_values: return dict, list, str and timedelta in place of the database's own classes.
+
+    Raises:
+        InterfaceError: the target is invalid.
+        OperationalError: no node responds (08001), or the directory is in use (55006), damaged (XX001) or inaccessible
+            (58030).
+    """
+    if not isinstance(plain_values, bool):
+        raise InvalidParameterError(
+            f"plain_values: expected True or False, got {type(plain_values).__name__} {plain_values!r}"
+        )
+    connection = _connect(target)
+    connection.plain_values = plain_values
+    return connection
+
+
+def _connect(target: str | Path | None) -> Connection:
+    if isinstance(target, str) and is_remote_target(target):
+        return Connection(connect_remote(target))
+    from exdbsql.database.folders import TARGETS, connect_folder, connect_private
+
+    if target is None or target == "":
+        return connect_private()
+    if not isinstance(target, str | Path):
+        raise InterfaceError(f"target: expected text or a path, got {type(target).__name__} {target!r}", hint=TARGETS)
+    return connect_folder(target)
+
+
+async def connect_async(target: str | Path | None = None, *, plain_values: bool = False) -> AsyncConnection:
+    """A connection for the tasks of the running event loop; arguments and errors are those of :func:`connect`."""
+    return AsyncConnection(await asyncio.to_thread(connect, target, plain_values=plain_values))

@@ -1,0 +1,71 @@
+"""A client of a server loads no engine, and the lazily imported names are those that type checkers see."""
+
+import ast
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import exdbsql
+
+REPORT = """
+import atexit, sys
+atexit.register(lambda: print([name for name in sys.modules if name.startswith(("exdbsql.engine", "sqlglot"))]))
+"""
+VALUES = (
+    """SELECT ARRAY[1], '{"a": 1}'::jsonb, interval '1 day', 1.5, '::1'::inet, ROW(1, 'a'), 'infinity'::date, now()"""
+)
+CLIENT = """
+import asyncio, exdbsql
+async def main():
+    async with await exdbsql.connect_async(URL) as con:
+        await con.execute("SELECT 1")
+asyncio.run(main())
+with exdbsql.connect(URL) as con:
+    con.execute("CREATE TABLE u (a int)")
+    con.executemany("INSERT INTO u VALUES (?)", [(1,), (2,)])
+    print(con.execute(VALUES).fetchone()[:-1])
+    try:
+        con.execute("SELECT 1 / 0")
+    except exdbsql.DataError:
+        con.rollback()
+"""
+COMMAND = "from exdbsql.shell.cli import main\nmain({!r})"
+
+
+def output_of(program):
+    done = subprocess.run([sys.executable, "-c", REPORT + program], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.splitlines()
+
+
+def test_remote_connections_load_no_engine(service, database):
+    program = f"URL, VALUES = 'exdb://{service.address}/', {VALUES!r}\n{CLIENT}"
+    with database.connect() as con:
+        assert output_of(program) == [str(con.execute(VALUES).fetchone()[:-1]), "[]"]
+
+
+def test_a_remote_shell_loads_no_engine(service):
+    arguments = ["shell", str(service.address), "--format", "csv", "-c", "SELECT 1 AS a"]
+    assert output_of(COMMAND.format(arguments)) == ["a", "1", "[]"]
+
+
+def test_the_version_loads_no_engine():
+    assert output_of(COMMAND.format(["--version"]))[1:] == ["[]"]
+
+
+def test_the_documented_modules_need_no_import_of_their_own():
+    program = "import exdbsql\nprint(exdbsql.schema.errors.Error, exdbsql.cluster.parameters.ClusterWindow.__name__)"
+    assert output_of(program) == ["<class 'exdbsql.schema.errors.Error'> ClusterWindow", "[]"]
+
+
+def test_public_names_are_those_that_type_checkers_see():
+    tree = ast.parse(Path(exdbsql.__file__).read_text(encoding="utf-8"))
+    block = next(node for node in tree.body if isinstance(node, ast.If))
+    declared = {}
+    exec(compile(ast.Module(block.body, []), "declarations", "exec"), {}, declared)  # noqa: S102
+    assert declared == {name: getattr(exdbsql, name) for name in exdbsql.__all__}
+    assert set(exdbsql.__all__) <= set(dir(exdbsql))
+    with pytest.raises(AttributeError, match="no attribute 'conect'"):
+        exdbsql.conect  # noqa: B018
