@@ -4,6 +4,8 @@
 :mod:`exdbsql.cluster.parameters` defines the cluster parameters.
 
 A name is imported on first use, so that a client of a server does not load the engine.
+
+PYTEST_DONT_REWRITE: this marker keeps pytest from warning if the package is imported before its plugin is loaded.
 """
 
 from importlib import import_module
