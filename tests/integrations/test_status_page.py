@@ -134,5 +134,5 @@ def test_metrics_pass_promtool_and_are_documented(cluster):
     subprocess.run(["promtool", "check", "metrics"], input=text.encode(), check=True)
     names = re.findall(r"^# TYPE exdbsql_(\w+)", text, re.MULTILINE)
     assert {"member_up", "backup_failures_total", "table_unshipped_rows"} <= set(names)
-    manual = (Path(__file__).parents[2] / "docs/http.md").read_text(encoding="utf-8")
+    manual = (Path(__file__).parents[2] / "docs/monitoring.md").read_text(encoding="utf-8")
     assert [name for name in names if f"`{name}`" not in manual] == []
