@@ -204,10 +204,10 @@ class CommandSession(Protocol):
     def require_create(self, *, temporary: bool) -> None:
         """Raise 42501 unless the current role may create a relation."""
 
-    def plan(self, sql: str) -> PlannedStatement:
-        """Plan a query or a data-modifying statement."""
+    def plan(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
+        """Plan a query or a data-modifying statement. `parameters` give the types that the text leaves open."""
 
-    def plan_query(self, sql: str) -> PlannedStatement:
+    def plan_query(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Plan a query."""
 
     def check_preparable(self, sql: str, typed_sql: str) -> tuple[str, PlannedStatement]:

@@ -29,7 +29,7 @@ other statements go to the SQL parser. Two-phase commit is rejected as unsupport
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from exdbsql.commands.cluster_statements import AlterCluster, read_alter_cluster
 from exdbsql.commands.copy.statement import Copy, read_copy
@@ -43,6 +43,7 @@ from exdbsql.commands.no_effect import (
 )
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, read_deallocate, read_execute, read_prepare
 from exdbsql.commands.roles import AccessText, access_text
+from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.isolation_levels import REPEATABLE_READ, SERIALIZABLE
@@ -172,6 +173,7 @@ class CreateTableAs:
         query: text of the query.
         with_data: whether its rows are stored.
         parts: the name as it was written.
+        parameters: the values of the query's placeholders in one execution.
     """
 
     kind: str
@@ -182,6 +184,7 @@ class CreateTableAs:
     with_data: bool
     on_commit: OnCommit | None
     parts: tuple[str, ...]
+    parameters: Parameters = field(default=None, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

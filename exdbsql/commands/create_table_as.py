@@ -4,10 +4,13 @@ As in PostgreSQL, the table has no constraints. The query runs only on this node
 statement and the rows.
 """
 
+from typing import Any
+
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.control import CreateTableAs
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement
 from exdbsql.common.result import ColumnInfo
+from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import schema_of
@@ -18,15 +21,14 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
 
 
-def create_table_as(
-    session: CommandSession, transaction: Transaction, query: PlannedStatement, statement: CreateTableAs
-) -> int:
+def create_table_as(session: CommandSession, transaction: Transaction, statement: CreateTableAs) -> int:
     """Make the table and fill it; how many rows it has. The caller undoes a failure.
 
     Raises:
         ProgrammingError: the relation exists (42P07), two columns have one name (42701), too many names (42601).
         Error: what the query raises.
     """
+    query, values = _bound_query(session, statement)
     columns = query.shape.columns or ()
     if len(statement.columns) > len(columns):
         raise ProgrammingError("too many column names were specified", sqlstate=SYNTAX_ERROR)
@@ -37,7 +39,7 @@ def create_table_as(
     if statement.on_commit is None:
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
-    rows = session.run_nested(transaction, query, query.bind(None)) if statement.with_data else []
+    rows = session.run_nested(transaction, query, values) if statement.with_data else []
     types = [
         str(planned.type) if enum_of(planned.type) else _type_text(column)
         for column, planned in zip(columns, query.statement.columns or (), strict=True)
@@ -58,6 +60,16 @@ def create_table_as(
         transaction.insert_many(catalog.tables[statement.name], rows)
         transaction.end_statement()
     return len(rows)
+
+
+def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[PlannedStatement, tuple[Any, ...]]:
+    """The plan for the types of the parameters, and its values."""
+    query = session.plan(statement.query, statement.parameters)
+    try:
+        return query, query.bind(statement.parameters)
+    except NeedsTypedPlan:
+        query = query.typed_for(statement.parameters)
+    return query, query.bind(statement.parameters)
 
 
 def _type_text(column: ColumnInfo) -> str:

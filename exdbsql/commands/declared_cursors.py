@@ -12,7 +12,7 @@ from time import time
 from typing import Final
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.common.result import Answer, Row, Shape
+from exdbsql.common.result import Answer, Parameters, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.statements import first_keywords
@@ -32,6 +32,7 @@ class Declare:
     hold: bool
     is_binary: bool
     text: str
+    parameters: Parameters = field(default=None, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,10 +198,10 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
     if statement.name in block.cursors:
         raise ProgrammingError(f'cursor "{statement.name}" already exists', sqlstate=states.DUPLICATE_CURSOR)
     if first_keywords(statement.query, 1) != ("SELECT",):  # a SELECT may lock rows, but only WITH can change them
-        session.plan_query(statement.query)
-    elif session.plan(statement.query).writes and statement.hold:
+        session.plan_query(statement.query, statement.parameters)
+    elif session.plan(statement.query, statement.parameters).writes and statement.hold:
         raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
-    shape, rows, _, _ = session.run(statement.query)
+    shape, rows, _, _ = session.run(statement.query, statement.parameters)
     block.cursors[statement.name] = OpenCursor(
         statement.text, shape, rows or [], statement.backward, statement.hold, block.autocommitting, statement.is_binary
     )

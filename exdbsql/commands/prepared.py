@@ -14,6 +14,7 @@ from time import time
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.placeholders import placeholder_number, with_casts
 from exdbsql.common.result import Answer, Shape
+from exdbsql.monitoring.query_text import ParameterValues
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import scan
@@ -168,7 +169,7 @@ def _values(session: CommandSession, found: Prepare, arguments: tuple[str, ...])
     if not arguments:
         return ()
     casts = [a if t is None else f"CAST(({a}) AS {t})" for a, t in zip_longest(arguments, found.types)]
-    shape, rows, _, _ = session.run("SELECT " + ", ".join(casts))
+    shape, rows, _, _ = session.run(ParameterValues("SELECT " + ", ".join(casts)))
     assert rows is not None
     stored = {t.name: t.coerce for t in (REAL, array_of(REAL))}  # a result has reals in their output form
     pairs = zip(shape.columns or (), rows[0], strict=True)

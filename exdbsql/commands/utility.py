@@ -252,12 +252,12 @@ def _create_table_as(session: CommandSession, database: CommandDatabase, stateme
         nonlocal count
         mark = transaction.savepoint()  # the query may change rows
         try:
-            count = create_table_as(session, transaction, session.plan(statement.query), statement)
+            count = create_table_as(session, transaction, statement)
         except BaseException:
             transaction.rollback_to(mark)
             raise
 
-    query = session.plan(statement.query)
+    query = session.plan(statement.query, statement.parameters)
     if query.shape.kind != "SELECT":
         raise ProgrammingError("expected a query", sqlstate=states.SYNTAX_ERROR)
     session.perform(make, replicated=query.uses_replicated or not is_temporary)

@@ -4,6 +4,7 @@ from hashlib import blake2b
 from typing import Final
 
 from exdbsql.schema.base.passwords import redact
+from exdbsql.schema.base.statements import first_word
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
 
 HIDDEN: Final = "<insufficient privilege>"
@@ -15,14 +16,23 @@ _BEFORE_OPERAND: Final = ("select", "where", "and", "or", "between", "when", "th
 _AFTER_BY: Final = ("limit", "offset", "fetch", "having", "select", "rows", "range", "groups")
 
 
-def without_passwords(sql: object, length: int = MAX_LENGTH) -> str:
-    """The start of a statement as a valid text value, with the passwords of roles masked."""
-    return redact(_valid_text(str(sql)[:length]))
+class ParameterValues(str):
+    """A generated statement whose constants are the values of another statement's parameters."""
+
+    __slots__ = ()
+
+
+def without_secrets(sql: object, length: int = MAX_LENGTH) -> str:
+    """The start of a statement as a valid text value, without the passwords of roles and the arguments of EXECUTE."""
+    text = _valid_text(str(sql)[:length])
+    if isinstance(sql, ParameterValues) or first_word(text) == "EXECUTE":
+        return normalize(text)[1][:length]
+    return redact(text)
 
 
 def for_log(sql: str) -> str:
     """The text to log. It has no constants if it mentions a password, which may be an application's own."""
-    return normalize(sql)[1] if "passw" in sql.lower() else without_passwords(sql)
+    return normalize(sql)[1] if "passw" in sql.lower() else without_secrets(sql)
 
 
 def normalize(sql: str) -> tuple[int, str]:

@@ -324,10 +324,7 @@ class MessageHandler:
             statement.plan_again(session)
         if len(result_formats) > 2 and statement.plan is not None and statement.plan.gives_rows:
             self._row_format(statement.plan.shape, result_formats)  # checks the number of formats
-        if statement.takes_literals:
-            portal = Portal(style.run(statement.with_literals, values))
-        else:
-            portal = Portal(statement, values, result_formats, sum(map(len, filter(None, fields))) <= FEW_BYTES)
+        portal = Portal(statement, values, result_formats, sum(map(len, filter(None, fields))) <= FEW_BYTES)
         if name:
             session.block.cursors[key] = BoundCursor(statement.source, statement.shape(session), portal=portal)
         else:

@@ -1,7 +1,7 @@
 """Prepared statements: their parameter types, result columns and parameter values.
 
 A parameter with a declared type gets a cast in the text, so that the session's caches tell the declarations apart. The
-planner infers the other types. Values never become part of a planned statement's text.
+planner infers the other types. Values never become part of a statement's text.
 """
 
 from collections.abc import Callable, Sequence
@@ -96,7 +96,6 @@ class ParsedStatement(Statement):
         source: the text that the client sent.
         oids: the parameter types.
         plan: the latest plan, or None for a utility statement.
-        takes_literals: whether it is a utility statement around a query with parameters.
     """
 
     def __init__(self, session: Session, sql: str, oids: Sequence[int]) -> None:
@@ -106,7 +105,7 @@ class ParsedStatement(Statement):
                 "cannot insert multiple commands into a prepared statement", sqlstate=states.SYNTAX_ERROR
             )
         super().__init__(parts[0].text, parts[0]._shifts[0][1])
-        self.source, self.takes_literals = sql, False
+        self.source = sql
         declared = {n: _declared_type(oid, session) for n, oid in enumerate(oids) if oid not in _UNSPECIFIED}
         try:
             if declared:
@@ -133,7 +132,7 @@ class ParsedStatement(Statement):
         if control is None and "into" in self.text.lower() and first_keywords(self.text, 1) != ("INSERT",):
             control = read_select_into(self.text)
         if isinstance(control, Declare | CreateTableAs) and any(map(placeholder_number, scan(control.query))):
-            plan, self.takes_literals = session.plan(control.query), True
+            plan = session.plan(control.query)
         elif control is None and not is_ddl(first_keywords(self.text)):
             plan = self.plan = session.plan(self.text)
         else:
@@ -180,14 +179,6 @@ class ParsedStatement(Statement):
             error.position, error.context = None, f"portal parameter ${len(values) + 1}"
             raise
         return tuple(values)
-
-    def with_literals(self, values: Sequence[Any]) -> Statement:
-        """The statement with quoted values in place of its placeholders."""
-        literals = {}
-        for n, (kind, value) in enumerate(zip(self._types, values, strict=False)):
-            text = "NULL" if value is None else "'" + kind.format(kind.coerce(value)).replace("'", "''") + "'"
-            literals[n] = f"({text}::{kind})"
-        return Statement(replace_placeholders(self.text, literals)[0], 0)
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.common.interface import FAILED, OPEN
 from exdbsql.common.workers import blocking
 from exdbsql.engine.query.catalog.oids import database_oid
-from exdbsql.monitoring.query_text import HIDDEN, normalize, without_passwords
+from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, OperationalError
 from exdbsql.session.lock_status import blocking_pids, lock_type
@@ -126,7 +126,7 @@ class Activity:
             "state_change": self._wall_time(changed) if query else other.activity.started,
             "state": "active" if is_active else _IDLE_STATES.get(other.transaction_state, "idle"),
             "query_id": normalize(str(query))[0] if is_active else None,
-            "query": without_passwords(query, _QUERY_LENGTH),
+            "query": without_secrets(query, _QUERY_LENGTH),
             "backend_type": "client backend",
         }
 

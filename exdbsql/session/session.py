@@ -278,17 +278,17 @@ class Session:
         """Run one statement; the result is complete, with names."""
         return result_of(self.run(sql, params), tuple(self.take_notices()))
 
-    def plan(self, sql: str) -> PlannedStatement:
+    def plan(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Plan a query or a data-modifying statement, and take its table locks. Another statement raises 42601."""
-        while isinstance(found := self.plans.prepare(sql), PlannedStatement):
+        while isinstance(found := self.plans.prepare(sql, parameters), PlannedStatement):
             self.pipeline.lock_weakly(found)
             if found.dictionary is self.dictionary:
                 return found
         raise ProgrammingError("expected a query or a data-modifying statement", sqlstate=states.SYNTAX_ERROR)
 
-    def plan_query(self, sql: str) -> PlannedStatement:
+    def plan_query(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Like `plan`, for a query that neither changes nor locks rows."""
-        found = self.plan(sql)
+        found = self.plan(sql, parameters)
         if not found.gives_rows or found.writes:
             raise ProgrammingError("expected a query that neither changes nor locks rows", sqlstate=states.SYNTAX_ERROR)
         return found

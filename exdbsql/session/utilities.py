@@ -1,12 +1,24 @@
 """Runs a session's utility statements, and remembers its transaction control statements by text."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from time import perf_counter
 from typing import Final
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.control import Begin, Commit, Control, Modes, Release, Rollback, RollbackTo, SetSavepoint
+from exdbsql.commands.control import (
+    Begin,
+    Commit,
+    Control,
+    CreateTableAs,
+    Modes,
+    Release,
+    Rollback,
+    RollbackTo,
+    SetSavepoint,
+)
+from exdbsql.commands.declared_cursors import Declare
 from exdbsql.commands.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
@@ -109,7 +121,9 @@ class Utilities:
 
     def _run(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
         if parameters:
-            raise ProgrammingError("this statement takes no parameters", sqlstate=states.UNDEFINED_PARAMETER)
+            if not isinstance(statement, (Declare, CreateTableAs)):
+                raise ProgrammingError("this statement takes no parameters", sqlstate=states.UNDEFINED_PARAMETER)
+            statement = replace(statement, parameters=parameters)
         try:
             if not isinstance(statement, (Commit, Rollback, RollbackTo)):
                 self._block.check_not_failed()
