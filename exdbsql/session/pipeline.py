@@ -7,7 +7,7 @@ the others (`TransactionModes`). *Run* has two forms. A repeated short statement
 selected row steps compiled in. If that gives up, the general form runs, which can be cancelled and reports all errors.
 
 A step that waits may find that DDL has been committed. It raises `DefinitionsChanged`, and the statement starts over.
-`run_nested` enters the pipeline again from within a statement. See docs/write-path.md.
+`run_nested` enters the pipeline again from within a statement. See docs/engine.md.
 """
 
 import itertools

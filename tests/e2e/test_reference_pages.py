@@ -36,13 +36,17 @@ def links_of(document):
     return [link for link in re.findall(r"\]\(([^)\s]+)\)", text) if "://" not in link]
 
 
+def anchors_of(document):
+    headings = re.findall(r"^#+ (.+)", prose_of(document), re.MULTILINE)
+    return [re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings]
+
+
 def resolves(link, document):
     path, _, anchor = link.partition("#")
     target = document.parent / path if path else document
     if not anchor or not target.is_file():
         return target.exists()
-    headings = re.findall(r"^#+ (.+)", prose_of(target), re.MULTILINE)
-    return anchor in {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+    return anchors_of(target).count(anchor) == 1
 
 
 def test_every_public_name_and_connection_member_is_documented():
@@ -83,6 +87,15 @@ def test_every_run_time_dependency_is_documented():
 @pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: path.name)
 def test_relative_links_resolve(document):
     assert [link for link in links_of(document) if not resolves(link, document)] == []
+
+
+def test_pages_that_source_files_name_exist():
+    patterns = ["Makefile", "*.toml", "*.py", "examples/*.service", "benchmarks/*.md"]
+    patterns += [f"{folder}/**/*.py" for folder in ("cluster", "engine", "examples", "exdbsql", "schema", "shell")]
+    texts = [path.read_text(encoding="utf-8") for pattern in patterns for path in ROOT.glob(pattern)]
+    named = {page for text in texts for page in re.findall(r"\bdocs/[\w-]+\.md", text)}
+    assert "docs/consensus.md" in named
+    assert [page for page in named if not (ROOT / page).is_file()] == []
 
 
 def test_the_readme_links_to_every_page():

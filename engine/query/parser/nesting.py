@@ -2,7 +2,7 @@
 
 They recurse in bounded stack segments (`exdbsql.schema.base.recursion`). If the caller has left too little stack, the
 work is repeated in a new thread. DDL from the cluster's log always runs in a new thread, because its outcome must not
-depend on one node's stack depth (deterministic certification, docs/safety-rules.md).
+depend on one node's stack depth (deterministic certification, docs/consensus.md).
 """
 
 import contextvars
