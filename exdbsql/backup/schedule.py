@@ -7,7 +7,6 @@ earlier generation is kept, so backups of an empty database cannot displace the 
 import logging
 import re
 import secrets
-import threading
 import time
 from dataclasses import replace
 from datetime import UTC, datetime
@@ -19,15 +18,12 @@ from exdbsql.backup.files import UNFINISHED, file_errors
 from exdbsql.backup.information import ScheduleStatus, canceled
 from exdbsql.backup.source import BackupSource
 from exdbsql.backup.writer import write_backup
+from exdbsql.common.schedule import Schedule
 from exdbsql.schema.base.disk_sync import make_folder, sync_folder
 from exdbsql.schema.errors import Error
 
 log = logging.getLogger("exdbsql.backup")
 
-RETRY_S: Final = 60.0
-START_S: Final = 10.0
-"""The delay of an overdue backup, in which the other nodes can start."""
-_STOP_S: Final = 5.0
 _TIME: Final = "%Y%m%dT%H%M%S.%fZ"
 
 
@@ -37,7 +33,7 @@ class _Stored(NamedTuple):
     path: Path
 
 
-class BackupSchedule:
+class BackupSchedule(Schedule):
     """The scheduled backups of one node. It touches only files whose names it could have chosen.
 
     Args:
@@ -60,24 +56,18 @@ class BackupSchedule:
         all_nodes: bool,
         is_durable: bool,
     ) -> None:
+        super().__init__("exdbsql-backup", interval_s)
         self._source, self._folder, self._name = source, folder, re.sub(r"[^\w-]", "_", name)
-        self._interval_s, self._keep, self._all_nodes = interval_s, keep, all_nodes
+        self._keep, self._all_nodes = keep, all_nodes
         self._generation = 0 if is_durable else secrets.randbits(64)
-        self._stopped = threading.Event()
-        self._thread = threading.Thread(target=self._run, name="exdbsql-backup", daemon=True)
         with file_errors(folder):
             make_folder(folder)
             stored = self._stored()
         self._set(ScheduleStatus(stored[-1].time, str(stored[-1].path)) if stored else ScheduleStatus())
 
-    def __enter__(self) -> None:
-        """Start the thread. The first backup is due one interval after the newest file."""
-        self._thread.start()
-
-    def __exit__(self, *exception: object) -> None:
-        """Cancel a running backup and end the thread."""
-        self._stopped.set()
-        self._thread.join(_STOP_S)
+    def pause_s(self) -> float:
+        """A backup is due one interval after the newest file."""
+        return (self._status.last_success or 0) + self.interval_s - time.time()
 
     def run_once(self) -> bool:
         """Write a backup and apply the retention. Return whether both succeeded."""
@@ -86,7 +76,7 @@ class BackupSchedule:
                 path = self._write()
                 self._delete_old(path)
         except Exception as error:  # noqa: BLE001 - no failure may end the schedule
-            if not self._stopped.is_set():
+            if not self.stopped.is_set():
                 reason = error.message if isinstance(error, Error) else repr(error)
                 log.error("scheduled backup failed: %s", reason)
                 failures = self._status.failures + 1
@@ -99,12 +89,6 @@ class BackupSchedule:
 
     def _set(self, status: ScheduleStatus) -> None:
         self._status = self._source.schedule = status
-
-    def _run(self) -> None:
-        delay = max((self._status.last_success or 0) + self._interval_s - time.time(), START_S)
-        while not self._stopped.wait(min(delay, self._interval_s)):
-            due = time.monotonic() + self._interval_s
-            delay = due - time.monotonic() if self.run_once() else RETRY_S
 
     def _write(self) -> Path:
         make_folder(self._folder)
@@ -120,7 +104,7 @@ class BackupSchedule:
         return path
 
     def _check_stop(self, done: int, total: int) -> None:
-        if self._stopped.is_set():
+        if self.stopped.is_set():
             raise canceled()
 
     def _stored(self) -> list[_Stored]:

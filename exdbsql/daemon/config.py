@@ -14,7 +14,7 @@ import re
 import stat
 import tomllib
 import unicodedata
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
@@ -25,6 +25,7 @@ from pydantic import (
     Field,
     SecretStr,
     ValidationError,
+    ValidationInfo,
     field_validator,
     model_validator,
 )
@@ -131,13 +132,8 @@ class HttpSection(_Section):
     allow_cleartext_passwords: bool = False
 
 
-class BackupSection(_Section):
-    """``[backup]``: scheduled backups."""
-
-    directory: str = Field(min_length=1)
-    interval: str = "1d"
-    keep: int = Field(default=7, ge=1)
-    all_nodes: bool = False
+class _ScheduleSection(_Section):
+    interval: str
 
     @field_validator("interval")
     @classmethod
@@ -149,6 +145,34 @@ class BackupSection(_Section):
     def interval_s(self) -> int:
         """The interval in seconds."""
         return _seconds(self.interval)
+
+
+class BackupSection(_ScheduleSection):
+    """``[backup]``: scheduled backups."""
+
+    directory: str = Field(min_length=1)
+    interval: str = "1d"
+    keep: int = Field(default=7, ge=1)
+    all_nodes: bool = False
+
+
+class ExchangeSection(_ScheduleSection):
+    """One ``[[scatter]]`` or ``[[gather]]``. Without `tables` or `nodes`, it covers all of them."""
+
+    name: str | None = Field(default=None, pattern=r"^[\w.-]+$", max_length=63)
+    database: str | None = Field(default=None, min_length=1)
+    tables: list[Annotated[str, Field(min_length=1)]] | None = None
+    nodes: list[Annotated[int, Field(ge=0)]] | None = None
+    interval: str = "1min"
+    on_conflict: Literal["error", "source", "target"] = "error"
+
+    @field_validator("tables", "nodes", mode="before")
+    @classmethod
+    def _is_filled_list(cls, value: object, info: ValidationInfo) -> object:
+        if not isinstance(value, list) or not value:
+            example = '["reading", "app.event"]' if info.field_name == "tables" else "[0, 2]"
+            raise ValueError(f"expected a list such as {example}, not {value!r}; omit the key to mean all")
+        return value
 
 
 def _seconds(duration: str) -> int:
@@ -288,7 +312,37 @@ class NodeConfig(_Section):
     http: HttpSection | None = None
     cluster: ClusterSection | None = None
     backup: BackupSection | None = None
+    scatter: list[ExchangeSection] = []
+    gather: list[ExchangeSection] = []
     path: Path = Field(default=Path("node.toml"), exclude=True)
+
+    @field_validator("scatter", "gather", mode="before")
+    @classmethod
+    def _is_repeatable(cls, value: object, info: ValidationInfo) -> object:
+        if isinstance(value, dict):
+            message = f"write [[{info.field_name}]] with double brackets, because a node can have several"
+            raise ValueError(message)  # noqa: TRY004 - pydantic reports no TypeError
+        return value
+
+    @model_validator(mode="after")
+    def _possible_exchanges(self) -> "NodeConfig":
+        names: set[str] = set()
+        for name, _, section in self.exchanges():
+            if self.cluster is None:
+                raise ValueError(f"{name} needs a [cluster] section, because it exchanges rows with other nodes")
+            if (highest := max(section.nodes or [0])) >= (count := len(self.cluster.nodes)):
+                raise ValueError(f"{name} names node {highest}, but cluster.nodes has {count} entries (ids from 0)")
+            if name in names:
+                raise ValueError(f"two schedules have the name {name}")
+            names.add(name)
+        return self
+
+    def exchanges(self) -> Iterator[tuple[str, Literal["scatter", "gather"], ExchangeSection]]:
+        """The name, command and section of each scheduled exchange. The default name is its key, as in errors."""
+        for place, section in enumerate(self.scatter):
+            yield section.name or f"scatter[{place}]", "scatter", section
+        for place, section in enumerate(self.gather):
+            yield section.name or f"gather[{place}]", "gather", section
 
     def resolve(self, name: str) -> Path:
         """A path of the configuration, relative to its file."""
@@ -362,7 +416,7 @@ def _explain(item: Any) -> str:
         case "missing":
             return f"{key}: missing required key"
         case "value_error":
-            return f"{key}: {item['ctx']['error']}"
+            return f"{key}: {item['ctx']['error']}" if item["loc"] else str(item["ctx"]["error"])
         case _ if key in ("cluster.secret", "sql.admin_password"):
             return f"{key}: input should be a valid string"
         case _:
@@ -389,6 +443,8 @@ _SECTIONS: dict[tuple[str, ...], type[_Section]] = {
     ("http",): HttpSection,
     ("log",): LogSection,
     ("backup",): BackupSection,
+    ("scatter",): ExchangeSection,
+    ("gather",): ExchangeSection,
     ("cluster",): ClusterSection,
     ("cluster", "nodes"): NodeSection,
     ("cluster", "window"): WindowSection,

@@ -12,7 +12,7 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext, suppress
+from contextlib import contextmanager, suppress
 from queue import Empty, SimpleQueue
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Final
@@ -22,10 +22,12 @@ from exdbsql.backup.schedule import BackupSchedule
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.common.address import parse_address
+from exdbsql.common.schedule import Schedule, running
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import NodeConfig
 from exdbsql.daemon.log_writer import Output
 from exdbsql.database.database import Database
+from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.server.service import SqlService
 
@@ -80,7 +82,7 @@ class NodeProcess:
         self.http: HttpService | None = None
         policy = auth_policy(config)
         self.database = open_configured(config, self._notify)
-        self._backups = _backup_schedule(config, self.database)
+        self._schedules = list(_schedules(config, self.database))
         self.database.statistics.log_min_duration_ms = config.log.min_duration_statement
         self.service = SqlService(
             self.database,
@@ -117,7 +119,7 @@ class NodeProcess:
                 self._greet()
                 if self.database.replication is not None:
                     listener.start()
-                with self._backups or nullcontext():
+                with running(*self._schedules):
                     self._wait_for_end()
             finally:
                 if self.http is not None:
@@ -183,11 +185,22 @@ class NodeProcess:
         self._say(f"node {node.node_id} at {node.addr} {'connected' if code == 0 else 'disconnected'}")
 
 
-def _backup_schedule(config: NodeConfig, database: Database) -> BackupSchedule | None:
+def _schedules(config: NodeConfig, database: Database) -> Iterator[Schedule]:
+    for name, command, exchange in config.exchanges():
+        yield ExchangeSchedule(
+            database,
+            name,
+            command,
+            interval_s=exchange.interval_s,
+            tables=exchange.tables,
+            nodes=exchange.nodes,
+            on_conflict=exchange.on_conflict,
+            database_name=exchange.database,
+        )
     section = config.backup
     if section is None:
-        return None
-    return BackupSchedule(
+        return
+    yield BackupSchedule(
         database.backups,
         config.resolve(section.directory),
         database.name if database.node_id is None else f"{database.name}-node{database.node_id}",

@@ -8,7 +8,7 @@ from prometheus_client import PROCESS_COLLECTOR, CollectorRegistry, Metric, gene
 from prometheus_client.registry import Collector
 
 from exdbsql.backup.information import ScheduleStatus
-from exdbsql.monitoring.status_types import ClusterStatus, MemberStatus, Status, TableStatus
+from exdbsql.monitoring.status_types import ClusterStatus, ExchangeStatus, MemberStatus, Status, TableStatus
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -30,6 +30,8 @@ class _StatusCollector(Collector):
             self._cluster(status.cluster)
         if status.backup is not None:
             self._backup(status.backup)
+        for exchange in status.exchanges:
+            self._exchange(exchange)
         for table in status.tables:
             self._table(table)
 
@@ -103,6 +105,16 @@ class _StatusCollector(Collector):
         add("backup_failures_total", backup.failures, "Scheduled backups that failed.")
         add("backup_last_success_timestamp_seconds", backup.last_success or 0, "Unix time of the last backup, or 0.")
         add("backup_last_failure_timestamp_seconds", backup.last_failure or 0, "Unix time of the last failure, or 0.")
+
+    def _exchange(self, one: ExchangeStatus) -> None:
+        add = partial(self._add, schedule=one.schedule, command=one.command, member=str(one.node_id))
+        add("exchange_failing", one.is_failing, "Whether the last scheduled exchange failed.")
+        add("exchange_successes_total", one.successes, "Scheduled exchanges that succeeded.")
+        add("exchange_failures_total", one.failures, "Scheduled exchanges that failed.")
+        add("exchange_conflicts_total", one.conflicts, "Scheduled exchanges that failed on conflicting rows.")
+        add("exchange_rows_total", one.rows, "Changed rows that scheduled exchanges transferred.")
+        add("exchange_last_success_timestamp_seconds", one.last_success or 0, "Unix time of the last success, or 0.")
+        add("exchange_last_failure_timestamp_seconds", one.last_failure or 0, "Unix time of the last failure, or 0.")
 
     def _table(self, table: TableStatus) -> None:
         add = partial(self._add, database=table.database, schema=table.schema, table=table.name, kind=table.kind)

@@ -7,7 +7,7 @@ from time import time
 from typing import Final
 
 from exdbsql.monitoring.statements import StatementStatistics
-from exdbsql.monitoring.status_types import Counters, SlowStatement
+from exdbsql.monitoring.status_types import Counters, ExchangeStatus, SlowStatement
 
 log = logging.getLogger("exdbsql.statements")
 
@@ -30,6 +30,7 @@ class Statistics:
     Attributes:
         conflicts: the conflicts that the node's sessions lost, by table ID.
         slow: the recent slow statements with the IDs of their roles, newest first.
+        exchanges: the outcomes of the scheduled exchanges, by schedule.
         log_min_duration_ms: `log_min_duration_statement` for new sessions.
     """
 
@@ -38,6 +39,7 @@ class Statistics:
         self.statements = StatementStatistics()
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self.slow: deque[tuple[int, SlowStatement]] = deque(maxlen=KEPT_SLOW)
+        self.exchanges: dict[str, tuple[ExchangeStatus, ...]] = {}
         self.log_min_duration_ms = -1
         self.sessions = 0
         self._slow_count = 0

@@ -80,8 +80,10 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     has_disk_failure = database.storage is not None and database.storage.is_failing
     reason = why_not_ready(cluster, is_closed=database.is_closed, has_disk_failure=has_disk_failure)
     backup = database.backups.schedule
-    if backup is not None and not access.is_superuser(user):
-        backup = replace(backup, last_file=None, last_error=None)
+    exchanges = tuple(chain(*statistics.exchanges.values()))
+    if not access.is_superuser(user):
+        backup = backup and replace(backup, last_file=None, last_error=None)
+        exchanges = tuple(replace(one, last_error=None) for one in exchanges)
     return Status(
         database=database.name,
         version=VERSION,
@@ -91,6 +93,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         ready=not reason,
         why_not_ready=reason,
         backup=backup,
+        exchanges=exchanges,
         durable=database.storage is not None,
         memory_limit=database.engine.memory_limit,
         cluster=cluster,

@@ -119,6 +119,32 @@ class SlowStatement:
 
 
 @dataclass(frozen=True, slots=True)
+class ExchangeStatus:
+    """The runs of one scheduled SCATTER or GATHER with one other node, since this node started.
+
+    Attributes:
+        command: "scatter" or "gather".
+        is_failing: whether the last run failed or skipped a table.
+        last_error: only superusers see it, because it names tables and keys.
+        conflicts: the failures that were caused by rows that both nodes had changed.
+        rows: the inserts, updates and deletes that travelled.
+    """
+
+    schedule: str
+    command: str
+    node_id: int
+    interval_s: float
+    is_failing: bool = False
+    last_success: float | None = None
+    last_failure: float | None = None
+    last_error: str | None = None
+    successes: int = 0
+    failures: int = 0
+    conflicts: int = 0
+    rows: int = 0
+
+
+@dataclass(frozen=True, slots=True)
 class Status:
     """The status of one node or standalone database.
 
@@ -128,6 +154,7 @@ class Status:
         why_not_ready: the reason, such as "no quorum", or "".
         backup: the scheduled backups, if configured. Only superusers see the file name and the error.
         slow_statements: the most recent ones, newest first.
+        exchanges: the scheduled exchanges.
     """
 
     database: str
@@ -145,3 +172,4 @@ class Status:
     slow_statements: tuple[SlowStatement, ...]
     why_not_ready: str = ""
     backup: ScheduleStatus | None = None
+    exchanges: tuple[ExchangeStatus, ...] = ()

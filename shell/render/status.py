@@ -13,7 +13,7 @@ Document = dict[str, Any]
 
 SLOW_SHOWN: Final = 5
 QUERY_WIDTH: Final = 70
-_NUMBERS: Final = ("node", "rank", "applied", "rows", "memory", "conflicts", "unshipped", "duration")
+_NUMBERS: Final = ("node", "rank", "applied", "rows", "memory", "conflicts", "unshipped", "failures", "duration")
 
 
 def status_lines(status: Document, previous: Document | None = None) -> Iterator[str]:
@@ -23,6 +23,7 @@ def status_lines(status: Document, previous: Document | None = None) -> Iterator
     if status["cluster"] is not None:
         yield from _table([_member(member) for member in status["cluster"]["members"]])
     yield from _table(_tables(status))
+    yield from _exchanges(status.get("exchanges", ()))  # a node of an earlier version lacks the field
     yield from _table([_slow(statement) for statement in status["slow_statements"][:SLOW_SHOWN]])
 
 
@@ -108,6 +109,24 @@ def _tables(status: Document) -> list[Document]:
             row["unshipped"] = max(table["unshipped"].values(), default="")
         rows.append(row)
     return rows
+
+
+def _exchanges(exchanges: Sequence[Document]) -> Iterator[str]:
+    yield from _table([_exchange(one) for one in exchanges])
+    for one in exchanges:
+        if one["is_failing"] and one["last_error"]:
+            yield visible(f"{one['schedule']}, node {one['node_id']}: {one['last_error']}")
+
+
+def _exchange(one: Document) -> Document:
+    state = "ok" if one["last_success"] else "waiting"
+    return {
+        "schedule": one["schedule"],
+        "exchange": f"{'scatter to' if one['command'] == 'scatter' else 'gather from'} node {one['node_id']}",
+        "state": "FAILED" if one["is_failing"] else state,
+        "last success": _time(one["last_success"]) if one["last_success"] else "none yet",
+        **{name: one[name] for name in ("rows", "failures", "conflicts")},
+    }
 
 
 def _slow(statement: Document) -> Document:

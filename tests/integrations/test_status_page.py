@@ -14,6 +14,7 @@ from exdbsql.api import open_in_memory
 from exdbsql.backup.information import ScheduleStatus
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.metrics import serve_http
+from exdbsql.monitoring.status_types import ExchangeStatus
 from local_cluster import running
 from loopback import free_ports
 
@@ -50,7 +51,8 @@ def cluster(tmp_path):
     write_cluster(tmp_path, InitPlan(3, ports[0], ports[3], http_port=ports[6]))
     for path in tmp_path.glob("*.toml"):
         text = path.read_text(encoding="utf-8").replace("is_disk = false", "is_disk = true")
-        path.write_text(text + '[backup]\ndirectory = "backups"\ninterval = "2s"\n', encoding="utf-8")
+        text += '[backup]\ndirectory = "backups"\ninterval = "2s"\n[[gather]]\ninterval = "1d"\ntables = ["none"]\n'
+        path.write_text(text, encoding="utf-8")
     with running(tmp_path) as nodes:
         yield nodes
 
@@ -105,11 +107,14 @@ def test_names_and_sql_stay_text_and_fit_a_narrow_screen(page, database):
     query = f"SELECT '{MARKUP}{'w' * 200}'"
     run(database, f'CREATE TABLE "{MARKUP}" (id integer)', "SET log_min_duration_statement = 0", query)
     database.backups.schedule = ScheduleStatus(last_failure=1.0, last_error=MARKUP, failures=1)
+    database.statistics.exchanges["s"] = (ExchangeStatus(MARKUP, "gather", 2, 60, True, last_error=MARKUP),)
     page.set_viewport_size({"width": 340, "height": 700})
     with serve_http(database, "127.0.0.1:0") as http:
         page.goto(http.url)
-        for part in ("h1", "#notices", "#tables", "#slow"):
+        for part in ("h1", "#notices", "#tables", "#exchanges", "#slow"):
             expect(page.locator(part)).to_contain_text(MARKUP)
+        expect(page.locator("#notices")).to_contain_text(f"GATHER from node 2 failed ({MARKUP}). {MARKUP}")
+        expect(page.locator("#exchanges")).to_contain_text("Failed")
         expect(page.locator("img, script")).to_have_count(2)
         expect(page.locator("#cluster")).to_be_hidden()
         assert page.evaluate("document.documentElement.scrollWidth") == 340
@@ -133,6 +138,6 @@ def test_metrics_pass_promtool_and_are_documented(cluster):
     text = get(cluster.status_page(0) + "metrics").text
     subprocess.run(["promtool", "check", "metrics"], input=text.encode(), check=True)
     names = re.findall(r"^# TYPE exdbsql_(\w+)", text, re.MULTILINE)
-    assert {"member_up", "backup_failures_total", "table_unshipped_rows"} <= set(names)
+    assert {"member_up", "backup_failures_total", "exchange_failing", "table_unshipped_rows"} <= set(names)
     manual = (Path(__file__).parents[2] / "docs/monitoring.md").read_text(encoding="utf-8")
     assert [name for name in names if f"`{name}`" not in manual] == []

@@ -2,7 +2,7 @@
 
 import { drawCharts, record, recordGap } from "./charts.js";
 import { badge, capitalized, duration, element, show, time } from "./elements.js";
-import { backupHasFailed, showSections } from "./sections.js";
+import { backupHasFailed, exchangeName, showSections } from "./sections.js";
 
 const INTERVAL_MS = 1000;
 const TIMEOUT_MS = 5000;
@@ -53,7 +53,7 @@ function showStatus(status) {
   drawCharts();
 }
 
-function* notices({ ready, why_not_ready, cluster, backup }) {
+function* notices({ ready, why_not_ready, cluster, backup, exchanges }) {
   const offline = cluster?.members.filter((member) => member.state === "offline") ?? [];
   if (!ready) {
     const detail = cluster?.waits_for ? `It waits for ${cluster.waits_for}.` : "";
@@ -65,6 +65,9 @@ function* notices({ ready, why_not_ready, cluster, backup }) {
   }
   if (backupHasFailed(backup)) {
     yield notice("warn", `The backup at ${time(backup.last_failure)} failed.`, capitalized(backup.last_error ?? ""));
+  }
+  for (const one of exchanges.filter(({ is_failing }) => is_failing)) {
+    yield notice("warn", `${exchangeName(one)} failed (${one.schedule}).`, capitalized(one.last_error ?? ""));
   }
 }
 

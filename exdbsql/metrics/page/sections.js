@@ -1,4 +1,4 @@
-// Renders the summary, the nodes, the tables and the slow statements of a status.
+// Renders the summary, the nodes, the tables, the scheduled exchanges and the slow statements of a status.
 
 import { UNKNOWN, badge, bytes, capitalized, count, duration, element, muted, number, show, time } from "./elements.js";
 
@@ -7,6 +7,10 @@ const NODE_COLUMNS = {
   Node: "", State: "", Address: "", Version: "", Rank: "number", Applied: "number", Lag: "number",
 };
 const TABLE_COLUMNS = { Name: "wrap", Rows: "number", Memory: "number", Conflicts: "number" };
+const EXCHANGE_COLUMNS = {
+  Schedule: "wrap", Exchange: "", State: "", Every: "number", "Last success": "",
+  Rows: "number", Failures: "number", Conflicts: "number",
+};
 
 export function showSections(status) {
   const { cluster } = status;
@@ -14,6 +18,8 @@ export function showSections(status) {
   show("summary", ...(cluster ? clusterCards(cluster) : []), ...nodeCards(status), backupCard(status));
   if (cluster) show("nodes", table(NODE_COLUMNS, [element("tbody", "", ...cluster.members.map(memberRow))]));
   show("tables", status.tables.length ? tablesByKind(status) : muted("The database has no tables."));
+  document.getElementById("schedules").hidden = !status.exchanges.length;
+  show("exchanges", table(EXCHANGE_COLUMNS, [element("tbody", "", ...status.exchanges.map(exchangeRow))]));
   const slow = status.slow_statements.map(slowStatement);
   show("slow", ...(slow.length ? slow : [muted("No statement has been slow since the node started.")]));
 }
@@ -106,6 +112,20 @@ function tableCells(one, defaultDatabase) {
   const unshipped = behind.map(([node, rows]) => `${number(rows)} to node\u00a0${node}`).join(", ") || "0";
   const figures = [number(one.rows), bytes(one.memory_bytes), number(one.conflicts)];
   return [name, ...figures, one.kind === "distributed" ? unshipped : ""];
+}
+
+export const exchangeName = (one) => `${one.command === "scatter" ? "SCATTER to" : "GATHER from"} node ${one.node_id}`;
+
+function exchangeRow(one) {
+  const state = one.last_success ? badge("good", "OK") : badge("", "Waiting");
+  return row(EXCHANGE_COLUMNS, [
+    element("bdi", "", one.schedule),
+    exchangeName(one),
+    one.is_failing ? badge("bad", "Failed") : state,
+    duration(one.interval_s),
+    one.last_success ? time(one.last_success) : "None yet",
+    ...[one.rows, one.failures, one.conflicts].map(number),
+  ]);
 }
 
 function slowStatement(one) {

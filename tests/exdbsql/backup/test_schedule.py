@@ -8,6 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.backup.schedule import BackupSchedule
+from exdbsql.common.schedule import running
 from exdbsql.daemon.config import check_config
 from waiting import eventually
 
@@ -42,7 +43,7 @@ def test_a_failure_is_reported_and_retried(database, tmp_path, caplog):
     scheduled = schedule(database, folder)
     shutil.rmtree(folder)
     folder.touch()
-    with scheduled:
+    with running(scheduled):
         eventually(lambda: database.backups.schedule.failures)
         assert "not a directory" in database.backups.schedule.last_error
         folder.unlink()
