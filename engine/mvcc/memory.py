@@ -57,5 +57,15 @@ def refuse_growth(limit: int, used: int, wanted: int) -> OperationalError:
         f"out of memory: the database holds about {used} bytes and this transaction needs about {wanted} more, "
         f"which exceeds the limit of {limit}",
         sqlstate=OUT_OF_MEMORY,
-        hint="Delete rows, or open the database with a larger db_segment_size.",
+        hint="Delete rows, or raise db_segment_size or the node's memory.",
+    )
+
+
+def refuse_for_lack_of_memory(wanted: int) -> OperationalError:
+    """The error for a write while the process has nearly used up its memory."""
+    return OperationalError(
+        f"out of memory: the node has used up the memory that its configuration allows, and this transaction needs "
+        f"about {wanted} more bytes",
+        sqlstate=OUT_OF_MEMORY,
+        hint="End large transactions, close cursors, delete rows, or raise the node's memory.",
     )

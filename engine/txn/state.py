@@ -12,7 +12,7 @@ from typing import Final
 from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
-from exdbsql.engine.mvcc.memory import refuse_growth
+from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.mvcc.row_ids import RowIds
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.table import TableStore
@@ -60,6 +60,7 @@ class EngineState:
         node_id: this node's id in its cluster, or 0.
         memory_limit: the limit on estimated row bytes, or None.
         memory_ceiling: `memory_limit` less the scan caches, or 0 if they may have grown since they were measured.
+        allowed_growth: while the process is short of memory, the bytes that one transaction may add; otherwise None.
         memory_used: estimated row bytes, counted only if there is a limit.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
@@ -100,6 +101,7 @@ class EngineState:
         self.node_id = node_id
         self.memory_limit = memory_limit
         self.memory_used = self.memory_ceiling = 0
+        self.allowed_growth: int | None = None
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
         self.in_cluster = False
@@ -249,10 +251,12 @@ class EngineState:
         limit = self.memory_limit
         if limit is None or self.memory_used + bound <= self.memory_ceiling:
             return
-        self.memory_ceiling = limit - self.scan_bytes
-        if self.memory_used + bound > self.memory_ceiling:
-            self.forget_scans()
-        if self.memory_used + bound <= limit:
+        allowed = self.allowed_growth
+        if allowed is None:
+            self.memory_ceiling = limit - self.scan_bytes
+            if self.memory_used + bound > self.memory_ceiling:
+                self.forget_scans()
+        if self.memory_used + bound <= limit and (allowed is None or bound <= allowed):
             return
         for store, writes in changes:
             assert store.size_of is not None
@@ -261,6 +265,8 @@ class EngineState:
                 growth += (store.size_of(row) if row is not None else 0) - (store.size_of(before) if before else 0)
         if growth > 0 and self.memory_used + growth > limit:
             raise refuse_growth(limit, self.memory_used, growth)
+        if allowed is not None and growth > allowed:
+            raise refuse_for_lack_of_memory(growth)
 
     @property
     def scan_bytes(self) -> int:
@@ -271,7 +277,7 @@ class EngineState:
         """Return the bytes still available to scan caches. Requires a memory limit."""
         assert self.memory_limit is not None
         self.memory_ceiling = 0
-        return self.memory_limit - self.memory_used - self.scan_bytes
+        return self.memory_limit - self.memory_used - self.scan_bytes if self.allowed_growth is None else 0
 
     def forget_scans(self) -> None:
         """Evict all scan caches."""

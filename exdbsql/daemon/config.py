@@ -39,6 +39,7 @@ from exdbsql.cluster.parameters import (
     check_secret,
 )
 from exdbsql.common.address import DEFAULT_HTTP_ADDRESS, Address, check_host_name, parse_address
+from exdbsql.common.machine_memory import budget_bytes
 from exdbsql.daemon.environment import apply_overrides
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import decode_file
@@ -64,6 +65,11 @@ def _checked(text: str, lowest_port: int) -> Address:
         raise ValueError(error.message) from None
 
 
+def _share_of_memory(text: str) -> str:
+    budget_bytes(text)
+    return text
+
+
 ListenAddress = Annotated[str, AfterValidator(_address_to_listen)]
 NodeAddress = Annotated[str, AfterValidator(_address_of_node)]
 
@@ -79,6 +85,7 @@ class DatabaseSection(_Section):
     schema_file: str = Field(alias="schema", min_length=1)
     state_dir: str | None = None
     is_disk: bool = False
+    memory: Annotated[str, AfterValidator(_share_of_memory)] | None = None
     db_segment_size: int = Field(default=0, ge=0)
     is_debug: bool = False
 

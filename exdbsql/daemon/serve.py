@@ -22,6 +22,7 @@ from exdbsql.backup.schedule import BackupSchedule
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.common.address import parse_address
+from exdbsql.common.machine_memory import budget_bytes
 from exdbsql.common.schedule import Schedule, running
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import NodeConfig
@@ -30,6 +31,7 @@ from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.server.service import SqlService
+from exdbsql.session.memory_budget import MemoryBudget, row_limit
 
 if TYPE_CHECKING:
     from exdbsql.metrics import HttpService
@@ -221,15 +223,19 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
     dictionary = load_startup_schema(config.resolve(config.database.schema_file))
     section, cluster = config.database, config.cluster
     open_it = open_durable if section.is_disk else open_in_memory
-    return open_it(
+    budget = None if section.memory is None else budget_bytes(section.memory)
+    database = open_it(
         name,
         dictionary,
         None if cluster is None else cluster.parameters(notify, config.resolve),
         None if section.state_dir is None else config.resolve(section.state_dir),
-        section.db_segment_size or None,
+        section.db_segment_size or (budget and row_limit(budget)),
         section.is_debug,
         **({} if cluster is None else {"start_timeout_s": START_TIMEOUT_S}),
     )
+    if budget is not None:
+        database.watch.budget = MemoryBudget(database.engine, budget)
+    return database
 
 
 def allow_clients(wanted: int) -> int:

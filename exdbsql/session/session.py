@@ -47,7 +47,7 @@ from exdbsql.session.setting_functions import SettingFunctions
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities
-from exdbsql.session.watchdog import Limits, default_work_memory
+from exdbsql.session.watchdog import Limits
 
 T = TypeVar("T")
 
@@ -374,7 +374,7 @@ class Session:
         """Put the settings `statement_timeout` and `work_mem` into force."""
         timeout_ms = milliseconds(self.settings.get("statement_timeout"))
         memory_kb = kilobytes(self.settings.get("work_mem"))
-        memory_bytes = memory_kb * 1024 if memory_kb else default_work_memory(self.engine.memory_limit)
+        memory_bytes = memory_kb * 1024 or self._database.watch.default_work_memory(self.engine.memory_limit)
         limits = Limits(timeout_ms / 1000 if timeout_ms else None, memory_bytes)
         self._database.watch.set(self._running, limits)
 

@@ -1,0 +1,64 @@
+"""Divides the memory of a node between rows and statements, and restricts writes when it runs out.
+
+The estimate of the rows omits indexes, old versions, open transactions and cursors. The size of the process therefore
+has the last word.
+"""
+
+import logging
+from time import monotonic
+from typing import Final
+
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.session.process_memory import release_free_memory, resident_bytes
+
+log = logging.getLogger("exdbsql.service")
+
+SMALL_BYTES: Final = 2**20
+"""What a statement or a transaction may still take while memory is scarce."""
+
+_SCARCE: Final = 0.85
+_EXHAUSTED: Final = 0.95
+_RELEASE_PAUSE_S: Final = 1.0
+_WARNING_PAUSE_S: Final = 60.0
+
+
+def row_limit(budget_bytes: int) -> int:
+    """The part of a budget that is for rows."""
+    return budget_bytes // 2
+
+
+class MemoryBudget:
+    """The memory that the process of a node may use. Its engine must have a row limit.
+
+    Attributes:
+        statement_bytes: the default of `work_mem`.
+        scarce_bytes: the size of the process above which only small statements and transactions succeed.
+    """
+
+    def __init__(self, engine: EngineState, total_bytes: int) -> None:
+        self.statement_bytes = total_bytes // 4
+        self.scarce_bytes = int(total_bytes * _SCARCE)
+        self._engine, self._total_bytes = engine, total_bytes
+        self._release_at = self._warn_at = 0.0
+
+    def enforce(self) -> int:
+        """Restrict the engine's writes according to the size of the process, and return that size."""
+        engine, resident, now = self._engine, resident_bytes(), monotonic()
+        if resident > self.scarce_bytes and now >= self._release_at:
+            self._release_at = now + _RELEASE_PAUSE_S
+            engine.forget_scans()
+            release_free_memory()
+            resident = resident_bytes()
+        if resident <= self.scarce_bytes:
+            engine.allowed_growth = None
+            return resident
+        engine.allowed_growth = 0 if resident > self._total_bytes * _EXHAUSTED else SMALL_BYTES
+        engine.memory_ceiling = 0  # fast paths then leave the check to `check_growth`
+        if now >= self._warn_at:
+            self._warn_at = now + _WARNING_PAUSE_S
+            log.warning(
+                "the node uses %d of its %d MB of memory: large statements and transactions fail with 53200",
+                resident // 2**20,
+                self._total_bytes // 2**20,
+            )
+        return resident
