@@ -8,6 +8,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
+from functools import partial
 from typing import Any
 
 from exdbsql.shell.commands.registry import Command
@@ -43,6 +44,13 @@ _VIEWS = _Kind(
     "view",
     f"SELECT {_SHOWN} AS view, btrim(pg_get_viewdef(c.oid), ' ;') AS query FROM {_RELATIONS} "
     f"WHERE relkind = 'v' AND {_IS_USERS} ORDER BY 1",
+)
+_MATERIALIZED = (
+    f"SELECT {_SHOWN} AS view, pg_get_userbyid(relowner) AS owner, relispopulated AS populated{{more}} "
+    f"FROM {_RELATIONS} WHERE relkind = 'm' ORDER BY 1"
+)
+_MATERIALIZED_DETAILS = (
+    ", pg_size_pretty(pg_table_size(c.oid)) AS size, coalesce(obj_description(c.oid, 'pg_class'), '') AS comment"
 )
 _SEQUENCES = _Kind(
     "sequence",
@@ -137,6 +145,11 @@ def list_views(context: Context, argument: str) -> None:
     _list(context, _VIEWS, argument)
 
 
+def list_materialized_views(context: Context, argument: str, more: str = "") -> None:
+    """``\\dm[+] [PATTERN]``"""
+    _list(context, _Kind("view", _MATERIALIZED.format(more=more)), argument, "materialized view")
+
+
 def list_sequences(context: Context, argument: str) -> None:
     """``\\ds [PATTERN]``"""
     _list(context, _SEQUENCES, argument)
@@ -203,8 +216,8 @@ def show_sql(context: Context, argument: str) -> None:
         context.output.show(text.split("\n"), context.settings)
 
 
-def _list(context: Context, kind: _Kind, pattern: str) -> None:
-    _show_matching(context, executor.execute(context, kind.listing), kind.name, pattern)
+def _list(context: Context, kind: _Kind, pattern: str, missing: str = "") -> None:
+    _show_matching(context, executor.execute(context, kind.listing), kind.name, pattern, missing)
 
 
 def _ask(context: Context, sql: str, relation: str) -> Sequence[tuple[Any, ...]]:
@@ -244,15 +257,14 @@ def _fits(pattern: str, name: str) -> bool:
     return fnmatchcase(name, pattern.lower())
 
 
-def _show_matching(context: Context, result: Result, what: str, pattern: str) -> None:
-    """Write the rows of a listing whose name fits."""
+def _show_matching(context: Context, result: Result, what: str, pattern: str, missing: str = "") -> None:
+    """Write the rows of a listing whose name fits. `missing` is the noun for the error if none does."""
     place = column_of(result, what)
     wanted = set(_matching(context, _names(result, what), pattern or "*"))
     rows = [row for row in result.rows if row[place] in wanted]
     if pattern and not rows:
-        raise CommandError(
-            _not_found(pattern, _names(result, what), what if what in ("role", "schema") else "relation")
-        )
+        missing = missing or (what if what in ("role", "schema") else "relation")
+        raise CommandError(_not_found(pattern, _names(result, what), missing))
     executor.show_rows(context, result.columns or (), rows)
 
 
@@ -264,11 +276,12 @@ def _not_found(name: str, known: list[str], what: str = "relation") -> str:
 
 def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result) -> None:
     """A table or a view: its columns, and below them what else there is to know."""
+    query = _below_view(context, name)
     if kind is _VIEWS:
         context.output.line(f'View "{name}"')
     else:
         (of_kind,) = (row[column_of(listed, "kind")] for row in listed.rows if row[column_of(listed, "table")] == name)
-        context.output.line(f'Table "{name}" ({of_kind})')
+        context.output.line(f'{"Materialized view" if query else "Table"} "{name}" ({of_kind})')
     rows = [
         (column, type_name, "not null" if not_null else "", _default(default, identity, generated), comment or "")
         for column, type_name, not_null, default, identity, generated, comment in _ask(context, _COLUMNS_OF, name)
@@ -278,7 +291,7 @@ def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result)
     for (comment,) in _ask(context, _COMMENT_OF, name):
         if comment:
             context.output.line(f"Comment: {visible(comment)}")
-    for line in _below_view(context, name) if kind is _VIEWS else _below_table(context, name):
+    for line in query if kind is _VIEWS else _below_table(context, name) + query:
         context.output.line(line)
     context.output.line()
 
@@ -290,8 +303,9 @@ def _default(expression: str | None, identity: str, generated: str) -> str:
 
 
 def _below_view(context: Context, name: str) -> list[str]:
+    """The query of a view or materialized view. A table has none."""
     ((query,),) = _ask(context, _QUERY_OF, name)
-    return ["Query:", *(f"    {line}" for line in str(query).strip(" ;").split("\n"))]
+    return ["Query:", *(f"    {line}" for line in query.strip(" ;").split("\n"))] if query else []
 
 
 def _below_table(context: Context, name: str) -> list[str]:
@@ -323,6 +337,15 @@ COMMANDS = (
     Command("dt", "[PATTERN]", "list tables, with * and ? in the pattern", _GROUP, list_tables, ("tables",), "table"),
     Command("di", "[PATTERN]", "list indexes", _GROUP, list_indexes, ("indexes",), "index"),
     Command("dv", "[PATTERN]", "list views", _GROUP, list_views, ("views",), "table"),
+    Command(
+        "dm",
+        "[PATTERN]",
+        "list materialized views; + adds size and comment",
+        _GROUP,
+        list_materialized_views,
+        completes="table",
+        run_verbose=partial(list_materialized_views, more=_MATERIALIZED_DETAILS),
+    ),
     Command("ds", "[PATTERN]", "list sequences", _GROUP, list_sequences, ("sequences",)),
     Command("dn", "[PATTERN]", "list schemas", _GROUP, list_schemas),
     Command("df", "[PATTERN]", "list built-in functions", _GROUP, list_functions),

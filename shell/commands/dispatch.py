@@ -54,7 +54,8 @@ class Dispatcher:
                 raise CommandError(f"\\{command.name} is refused between \\restrict and \\unrestrict")
             outcome = None if executor.is_blank(statement) else _take_statement(context, command, statement, where)
             if outcome in (None, Outcome.DONE):
-                outcome = command.run(context, invocation.argument)
+                verbose = command.run_verbose if invocation.name.endswith("+") else None
+                outcome = (verbose or command.run)(context, invocation.argument)
         except KeyboardInterrupt as interrupt:
             context.output.complain(str(interrupt) or "Cancelled.")
             return Outcome.INTERRUPTED

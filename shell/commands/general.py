@@ -141,7 +141,7 @@ COMMANDS = (
         completes="node",
     ),
     Command("conninfo", "", "show the connection and the transaction state", _GROUP, connection_info),
-    Command("l", "", "show the database of this connection", _GROUP, databases, ("databases",)),
+    Command("l", "", "list the databases", _GROUP, databases, ("databases",)),
     Command("errverbose", "", "show the last error in full", _GROUP, verbose_error),
     Command("g", "", "run the current statement, or repeat the last one", _GROUP, again, behind="runs"),
     Command("gx", "", "like \\g, with one line per column", _GROUP, again_expanded, behind="runs"),

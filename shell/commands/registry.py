@@ -31,6 +31,7 @@ class Command:
         completes: what kind of word its argument is, for completion.
         behind: what it does with a statement that it stands behind, on the same line or a later one: it "runs" it,
             "drops" it, or leaves it to be continued.
+        run_verbose: replaces `run` when the name ends with ``+``. Other commands accept the sign without effect.
     """
 
     name: str
@@ -41,11 +42,12 @@ class Command:
     aliases: tuple[str, ...] = ()
     completes: Completes = ""
     behind: Literal["", "runs", "drops"] = ""
+    run_verbose: Callable[[Context, str], Outcome | None] | None = None
 
     @property
     def usage(self) -> str:
         """``\\d [NAME]``."""
-        return f"\\{self.name} {self.arguments}".rstrip()
+        return f"\\{self.name}{'[+]' if self.run_verbose else ''} {self.arguments}".rstrip()
 
 
 @dataclass(frozen=True)

@@ -100,6 +100,29 @@ def test_a_view(bench):
     assert "rough | SELECT visits.site" in bench.written()
 
 
+def test_materialized_views(bench):
+    def listed(command):
+        bench.run(command)
+        return [[cell.strip() for cell in line.split("|")] for line in bench.written().splitlines()[2:-1]]
+
+    assert listed("\\dm") == []
+    bench.run(
+        "CREATE SCHEMA app; CREATE MATERIALIZED VIEW app.later AS SELECT id FROM sites WITH NO DATA;"
+        "CREATE MATERIALIZED VIEW ten AS SELECT generate_series(1, 10) AS n; CREATE INDEX ON ten (n);"
+        "COMMENT ON MATERIALIZED VIEW ten IS 'Ten numbers';"
+    )
+    bench.written()
+    assert listed("\\dm") == [["app.later", "exdb", "f"], ["ten", "exdb", "t"]]
+    assert listed("\\dm app.*") == listed("\\dm *.L?ter") == [["app.later", "exdb", "f"]]
+    ((size,),) = listed("SELECT pg_size_pretty(pg_table_size('ten'));")
+    assert listed("\\dm+ t*") == [["ten", "exdb", "t", size, "Ten numbers"]]
+    assert bench.run("\\dm sites") is Outcome.FAILED
+    assert bench.complaints() == 'ERROR: materialized view "sites" does not exist\n'
+    bench.run("\\d ten")
+    text = bench.written()
+    assert text.startswith('Materialized view "ten"') and "INDEX (n)\nQuery:\n    SELECT generate_series" in text
+
+
 def test_sequences(bench):
     bench.run("\\d tickets")
     assert bench.written().splitlines()[2:] == [" tickets  | bigint |     5 |         1 | <null>", "(1 row)"]
