@@ -1,24 +1,13 @@
 """Ports of loopback for node processes on this machine."""
 
 import random
-import socket
-from collections.abc import Sequence
 
-PORTS = range(10_000, 32_000)
-"""Where `free_ports` looks: below the ports that systems give to whoever connects, who might take one before its node does."""
+from exdbsql.daemon import ports
+from exdbsql.daemon.ports import ports_free
+
+PORTS = range(10_000, ports.PORTS.start)
+"""Where `free_ports` looks: below the ephemeral ports, and below those of `exdbsql demo` and the pytest plugin."""
 _next_port: int | None = None
-
-
-def ports_free(ports: Sequence[int]) -> bool:
-    """Whether all of these can be bound on loopback now."""
-    for port in ports:
-        with socket.socket() as one:
-            one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            try:
-                one.bind(("127.0.0.1", port))
-            except OSError:
-                return False
-    return True
 
 
 def free_ports(count: int) -> range:

@@ -51,8 +51,16 @@ class _OrderedCommand(click.Command):
 @click.option("--cluster-port", default=5600, show_default=True, help="Cluster port. Without --hosts, node i adds i.")
 @click.option("--http-port", type=int, help="Port for the status page and metrics. Without --hosts, node i adds i.")
 @click.option("--name", default="exdb", show_default=True, help="Name of the database.")
+@click.option("--disk", is_flag=True, help="Store commits on disk. --hosts always does.")
 def init(
-    folder: Path, hosts: str | None, nodes: int, sql_port: int, cluster_port: int, http_port: int | None, name: str
+    folder: Path,
+    hosts: str | None,
+    nodes: int,
+    sql_port: int,
+    cluster_port: int,
+    http_port: int | None,
+    name: str,
+    disk: bool,
 ) -> None:
     """Write the configurations and secrets of a cluster into DIR."""
     if hosts is not None:
@@ -62,7 +70,7 @@ def init(
         return
     from exdbsql.daemon.initialize import InitPlan, write_cluster
 
-    plan = InitPlan(nodes=nodes, sql_port=sql_port, cluster_port=cluster_port, name=name, http_port=http_port)
+    plan = InitPlan(nodes, sql_port, cluster_port, name, http_port=http_port, is_disk=disk)
     written = or_exit(lambda: write_cluster(folder, plan))
     for path in written:
         click.echo(f"wrote {path}")
@@ -118,11 +126,38 @@ def certs(folder: Path, add: str | None, host: str | None, alt_names: tuple[str,
 
 
 @main.command()
+@click.argument("folder", metavar="[DIR]", required=False, type=click.Path(path_type=Path))
 @click.option(
-    "-c", "--config", required=True, metavar="FILE", type=click.Path(path_type=Path), help="The node's TOML file."
+    "--port", type=click.IntRange(0, 65535), metavar="N", help="SQL port; 0 takes a free one.  [default: 5500]"
 )
-def serve(config: Path) -> None:
-    """Run a node until Ctrl-C, SIGTERM or SIGHUP."""
+@click.option("--schema", metavar="FILE", type=click.Path(path_type=Path), help="SQL script for a new database.")
+@click.option(
+    "-c", "--config", metavar="FILE", type=click.Path(path_type=Path), help="A node's TOML file, instead of DIR."
+)
+@click.option("--until-eof", is_flag=True, help="Also stop when standard input closes, as a parent's pipe does.")
+def serve(folder: Path | None, port: int | None, schema: Path | None, config: Path | None, until_eof: bool) -> None:
+    """Run a server until Ctrl-C, SIGTERM or SIGHUP.
+
+    DIR holds a durable database, and is created if it is missing. The server listens on 127.0.0.1, and its user and
+    database are named exdb. With -c, the server is the node that FILE describes.
+    """
+    if config is not None and (folder, port, schema) != (None, None, None):
+        raise click.UsageError("-c cannot be combined with DIR, --port or --schema")
+    if config is None and folder is None:
+        raise click.UsageError("give a directory (exdbsql serve ./data) or a configuration (exdbsql serve -c FILE)")
+    from exdbsql.common.address import DEFAULT_SQL_PORT
+    from exdbsql.daemon.serve import stop_at_end_of_input
+    from exdbsql.daemon.standalone import serve_folder
+
+    if until_eof:
+        stop_at_end_of_input()
+    if config is not None:
+        _serve_node(config)
+    elif folder is not None:
+        or_exit(lambda: serve_folder(folder, DEFAULT_SQL_PORT if port is None else port, schema))
+
+
+def _serve_node(config: Path) -> None:
     from exdbsql.daemon.config import load_config
     from exdbsql.daemon.serve import serve as run_node
 

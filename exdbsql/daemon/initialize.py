@@ -52,7 +52,7 @@ _CONFIG = """\
 [database]
 name = {name}
 schema = "schema.sql"
-is_disk = false              # true: commits are stored on disk; use the same value on all nodes
+is_disk = {is_disk:<5}              # true: commits are stored on disk; use the same value on all nodes
 state_dir = "state{node_id}"      # folder for the membership file and the stored data
 db_segment_size = 0          # memory limit for rows, in bytes; 0 = no limit
 
@@ -97,6 +97,7 @@ class InitPlan:
     name: str = "exdb"
     host: str = "127.0.0.1"
     http_port: int | None = None
+    is_disk: bool = False
 
     def check(self) -> None:
         """Refuse plans that cannot work.
@@ -123,7 +124,7 @@ def _bad(message: str) -> InterfaceError:
     return InterfaceError(message, sqlstate=states.INVALID_PARAMETER_VALUE)
 
 
-def write_cluster(folder: str | Path, plan: InitPlan) -> list[Path]:
+def write_cluster(folder: str | Path, plan: InitPlan, schema: str = SAMPLE_SCHEMA) -> list[Path]:
     """Write ``node0.toml`` …, ``schema.sql`` and ``cluster.secret`` into `folder`, which is made where missing.
 
     Returns:
@@ -135,7 +136,7 @@ def write_cluster(folder: str | Path, plan: InitPlan) -> list[Path]:
     """
     plan.check()
     files = {f"node{node_id}.toml": _config_text(plan, node_id) for node_id in range(plan.nodes)}
-    files["schema.sql"] = SAMPLE_SCHEMA
+    files["schema.sql"] = schema
     files["cluster.secret"] = secrets.token_hex(32) + "\n"
     return create_files(Path(folder), files)
 
@@ -149,6 +150,7 @@ def _config_text(plan: InitPlan, node_id: int) -> str:
         nodes=plan.nodes,
         file=f"node{node_id}.toml",
         name=json.dumps(plan.name, ensure_ascii=False),  # a string of JSON is one of TOML
+        is_disk=json.dumps(plan.is_disk),
         host=plan.host,
         sql_port=plan.sql_port + node_id,
         members=members,

@@ -8,10 +8,11 @@ then transfers leadership and leaves, so the others need not wait for a timeout.
 """
 
 import gc
+import os
 import signal
 import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from queue import Empty, SimpleQueue
 from types import FrameType
@@ -21,7 +22,7 @@ from exdbsql.api import open_durable, open_in_memory
 from exdbsql.backup.schedule import BackupSchedule
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.threads.switch_interval import switch_interval
-from exdbsql.common.address import parse_address
+from exdbsql.common.address import Address, parse_address
 from exdbsql.common.machine_memory import budget_bytes
 from exdbsql.common.schedule import Schedule, running
 from exdbsql.daemon.authentication import auth_policy
@@ -50,12 +51,16 @@ START_TIMEOUT_S: Final = 5.0
 """How long a client's first statement on a replicated table waits while the node is not a member yet."""
 
 
-def serve(config: NodeConfig, *, say: Callable[[str], None] | None = None) -> None:
+Greeting = Callable[[Address], Iterable[str]]
+
+
+def serve(config: NodeConfig, *, say: Callable[[str], None] | None = None, greeting: Greeting | None = None) -> None:
     """Run a node until SIGTERM, SIGINT or SIGHUP, or until the cluster is stopped. Call it in the main thread.
 
     Args:
         config: what :func:`~exdbsql.daemon.config.load_config` gave.
         say: gets lines for people; standard output where it is None.
+        greeting: returns further start-up lines, given the bound SQL address.
 
     Raises:
         Error: the node cannot start or go on: a schema with a mistake, a port in use, an id that is taken, another
@@ -64,19 +69,32 @@ def serve(config: NodeConfig, *, say: Callable[[str], None] | None = None) -> No
     gc.freeze()  # each full collection would otherwise stop all threads while it visits the imported modules
     try:
         if say is not None:
-            NodeProcess(config, say).run()
+            NodeProcess(config, say, greeting).run()
             return
         with Output(as_json=config.log.format == "json") as output:
-            NodeProcess(config, output.say).run()
+            NodeProcess(config, output.say, greeting).run()
     finally:
         gc.unfreeze()
+
+
+def stop_at_end_of_input() -> None:
+    """Send this process SIGTERM when its standard input closes. A pipe closes even if its writer is killed."""
+
+    def watch() -> None:
+        with suppress(OSError):
+            while os.read(0, 4096):
+                pass
+        os.kill(os.getpid(), signal.SIGTERM)
+
+    threading.Thread(target=watch, name="exdbsql-input", daemon=True).start()
 
 
 class NodeProcess:
     """The parts of a running node."""
 
-    def __init__(self, config: NodeConfig, say: Callable[[str], None]) -> None:
+    def __init__(self, config: NodeConfig, say: Callable[[str], None], greeting: Greeting | None = None) -> None:
         self._config = config
+        self._greeting = greeting
         self._say = say
         # An Event has a lock, on which a signal that comes beside another one would wait for ever.
         self._end: SimpleQueue[None] = SimpleQueue()
@@ -165,6 +183,9 @@ class NodeProcess:
             self._say(
                 f"{self._name} accepts at most {clients} clients: the limit of open files is too low for max_connections"
             )
+        if self._greeting is not None and isinstance(self.service.address, Address):
+            for line in self._greeting(self.service.address):
+                self._say(line)
 
     def _listen(self) -> None:
         assert self.database.replication is not None

@@ -68,7 +68,7 @@ def connect_folder(target: str | Path) -> Connection:
         InterfaceError: the target is no folder, or one with other things in it; says what was probably meant.
         OperationalError: 55006, another process has it open; XX001, its files are damaged; 53100, 58030.
     """
-    path = _checked(target)
+    path = checked_folder(target)
     with _guard:
         database = _open.get(path)
         if database is None:
@@ -76,8 +76,8 @@ def connect_folder(target: str | Path) -> Connection:
         return database.connect()
 
 
-def _checked(target: str | Path) -> Path:
-    """The folder's own path, links followed."""
+def checked_folder(target: str | Path) -> Path:
+    """Return the resolved path of a directory that holds a database or can receive one. Raises like `connect_folder`."""
     text = str(target)
     if ":memory:" in text or "\0" in text:
         raise InterfaceError(f"{text!r} is not a directory", hint="connect() opens a database in memory")

@@ -1,0 +1,109 @@
+"""`exdbsql serve DIR`: a durable server without a configuration file."""
+
+import os
+import re
+import socket
+import subprocess
+import sys
+from contextlib import contextmanager
+
+import psycopg
+import pytest
+from click.testing import CliRunner
+
+import exdbsql
+from exdbsql.shell.cli import main
+from forked import Popen
+
+
+@contextmanager
+def server(folder, *options, env=None):
+    """Yields the process and the URL that it printed. The server is killed at the end."""
+    command = [sys.executable, "-m", "exdbsql.__main__", "serve", str(folder), "--port", "0", *map(str, options)]
+    with Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=env) as process:
+        try:
+            lines = "".join(process.stdout.readline() for _ in range(3))
+            found = re.search(
+                r"psql -h 127.0.0.1 -p (\d+) -U exdb exdb\n.*(postgresql://exdb@127.0.0.1:\1/exdb)\n", lines
+            )
+            assert found, lines
+            yield process, found[2]
+        finally:
+            process.kill()
+
+
+def rows(url, sql):
+    with psycopg.connect(url) as connection:
+        return connection.execute(sql).fetchall()
+
+
+def refusal(*arguments):
+    result = CliRunner().invoke(main, ["serve", "--port", "0", *map(str, arguments)])
+    assert isinstance(result.exception, SystemExit) and result.exit_code, result.output
+    return result.output
+
+
+def test_commits_survive_a_kill_and_the_embedded_api_shares_the_format(tmp_path):
+    folder = tmp_path / "new" / "it's a [shop]"
+    others = {"EXDBSQL_DATABASE_IS_DISK": "false", "EXDBSQL_CLUSTER_SECRET": "x", "EXDBSQL_SQL_MAX_CONNECTIONS": "77"}
+    with server(folder, env=os.environ | others) as (process, url):
+        assert rows(url, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == []
+        assert rows(url, "SHOW max_connections") == [("77",)]
+        with psycopg.connect(url) as connection:
+            connection.execute("CREATE TABLE t AS SELECT 1 AS n")
+        assert f"is open already, in process {process.pid}" in refusal(folder)
+    with exdbsql.connect(folder) as connection:
+        connection.execute("INSERT INTO t VALUES (2)")
+        connection.commit()
+    with server(folder, "--until-eof") as (process, url):
+        assert rows(url, "SELECT n FROM t ORDER BY n") == [(1,), (2,)]
+        process.stdin.close()
+        assert process.wait(60) == 0
+
+
+def test_a_schema_creates_the_database_once(tmp_path):
+    folder, schema = tmp_path / "shop", tmp_path / "schema.sql"
+    assert "cannot read the schema file" in refusal(folder, "--schema", schema)
+    schema.write_text("CREATE TABLE t (n int);\nCREATE TABEL u ();")
+    assert f"{schema}:2" in refusal(folder, "--schema", schema)
+    assert not folder.exists()
+    schema.write_text("CREATE TABLE t (n int); INSERT INTO t VALUES (1);")
+    with server(folder, "--schema", schema) as (_, url):
+        assert rows(url, "INSERT INTO t VALUES (2) RETURNING n") == [(2,)]
+    with server(folder, "--schema", schema) as (_, url):
+        assert rows(url, "SELECT n FROM t ORDER BY n") == [(1,), (2,)]
+    schema.write_text("CREATE TABLE t (n int, added text)")
+    message = refusal(folder, "--schema", schema)
+    assert "added" in message and "Start without it" in message
+
+
+def test_a_port_in_use_leaves_no_database(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        message = refusal(tmp_path / "shop", "--port", other.getsockname()[1])
+    assert "the port is in use" in message and "--port" in message
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize(
+    ("file", "folder", "message"),
+    [
+        ("shop/notes.txt", "shop", "is not empty and contains no database"),
+        ("node.toml", "node.toml", "exdbsql serve -c node.toml"),
+        ("nodes/node0.toml", "nodes", "belongs to a configured node"),
+        ("state0/node-0.marker.json", "state0", "belongs to a configured node"),
+        ("state0/node-0.marker.json", "state0/node-0", "belongs to a configured node"),
+        ("other", "localhost:5500", "does not exist"),
+    ],
+)
+def test_other_folders_stay_untouched(tmp_path, monkeypatch, file, folder, message):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / file).parent.mkdir(exist_ok=True)
+    (tmp_path / file).touch()
+    before = set(tmp_path.rglob("*"))
+    assert message in refusal(folder)
+    assert set(tmp_path.rglob("*")) == before
+
+
+def test_a_folder_and_a_configuration_exclude_each_other():
+    assert "cannot be combined" in refusal("-c", "node.toml")
+    assert "give a directory" in refusal()
