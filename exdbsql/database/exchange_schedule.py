@@ -104,7 +104,10 @@ class ExchangeSchedule(Schedule):
         """Whether this node is starting and has yet to reach `node`. That is no failure."""
         if monotonic() >= self._starting_until or self._statuses[node].successes or self._statuses[node].failures:
             return False
-        return self._database.is_joining or all(one.node_id != node for one in self._node.active_nodes())
+        return self._database.is_joining or not self._is_connected(node)
+
+    def _is_connected(self, node: int) -> bool:
+        return any(one.node_id == node for one in self._node.active_nodes())
 
     def _exchange(self, node: int) -> tuple[int, list[Error]]:
         """Return the number of rows that travelled, and the errors. An unusable table does not hold the others back."""
@@ -112,6 +115,8 @@ class ExchangeSchedule(Schedule):
         try:
             if self._database.is_joining:
                 raise ClusterError("this node has not joined its cluster")
+            if not self._is_connected(node):
+                raise ClusterError(f"this node has no connection to node {node}", retryable=True)
             with closing(self._database.open_session(self._database_name)) as session:
                 self._session = session
                 tables = self._tables and [name for name in self._tables if self._is_usable(session, name, errors)]
@@ -176,7 +181,5 @@ class ExchangeSchedule(Schedule):
 
 def _describe(error: Error) -> str:
     """The error on one line of limited length, whatever the keys in it contain."""
-    # The hint for an unreachable node advises the author of a statement.
-    hint = None if isinstance(error, ClusterError) and error.retryable else error.hint
-    message, *more = (textwrap.shorten(text, 500) for text in (error.message, error.detail, hint) if text)
+    message, *more = (textwrap.shorten(text, 500) for text in (error.message, error.detail, error.hint) if text)
     return f"{message} ({' '.join(more)})" if more else message

@@ -118,6 +118,12 @@ def test_absent_nodes_are_failures_only_after_the_start(tmp_path, monkeypatch):
         monkeypatch.setattr(exchange_schedule, "START_S", 0)
         assert not schedule(made, "gather").run_once()
         assert statuses(made)[2].last_error == "this node has not joined its cluster"
+        made.start(2)
+        made.ready()
+        made.connect(2).execute("INSERT INTO x VALUES ('a', 2)")
+        assert not schedule(made, "gather").run_once()
+        assert [s.last_error for s in statuses(made).values()] == ["this node has no connection to node 1", None]
+        assert rows(made, 0) == [("a", 2)]
 
 
 def configured(**sections):
