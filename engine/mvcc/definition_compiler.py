@@ -25,10 +25,12 @@ class RowFunctions:
         accepted: computes a row's generated columns, checks NOT NULL (23502) and CHECK (23514), and returns the row.
             Its optional second argument is the transaction, for expressions such as ``current_database()``.
         defaults: returns a row of default values for a transaction.
+        checks_use_session: whether a CHECK calls a function that reads or changes the session.
     """
 
     accepted: Callable[..., Row]
     defaults: Callable[[Any], Row]
+    checks_use_session: bool
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,7 @@
 
 1. Each referenced value that the statement removed triggers its actions. CASCADE, SET NULL and SET DEFAULT change the
    referencing rows. RESTRICT raises an error. This repeats until the actions remove no further values.
+   As in PostgreSQL, the defaults and checks of a referencing table run as its owner.
 2. Each immediate foreign key is checked. Neither a row left by NO ACTION nor a written row may reference a missing
    value.
 
@@ -10,12 +11,14 @@ Both steps use the transaction's view. Concurrent changes and deferred constrain
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
+from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.table import ReferentialAction
 
 if TYPE_CHECKING:
@@ -169,9 +172,26 @@ def _act(transaction: "Transaction", links: ForeignKeyGraph, reference: Referenc
             continue
         if action is ReferentialAction.RESTRICT:
             raise reference.remaining_child(children[0][0])
-        _change_children(transaction, reference, action, values, columns, children)
+        if action is ReferentialAction.CASCADE and values is deleted:
+            transaction.delete_many(reference.child, [child_key for _, child_key, _ in children])
+            continue
+        change = partial(_change_children, transaction, reference, action, values, columns, children)
+        if owner := _other_owner(transaction, reference.child, action):
+            transaction.given_values.run_as(owner, change)
+        else:
+            change()
         if action is ReferentialAction.SET_DEFAULT:  # the default may be the removed value
             check_children(transaction, reference, values)
+
+
+def _other_owner(transaction: "Transaction", store: TableStore, action: ReferentialAction) -> str | None:
+    """The table's owner, if the action evaluates defaults or checks that must not run as the current role."""
+    if store.definition.is_temporary or transaction.given_values.settings is None:
+        return None
+    if action is not ReferentialAction.SET_DEFAULT and not transaction.row_rules(store).checks_use_session:
+        return None
+    owner = transaction.below.access.acl(ObjectKey("table", store.name)).owner
+    return None if owner == transaction.given_values.current_user else owner
 
 
 def _change_children(
@@ -183,9 +203,6 @@ def _change_children(
     children: Iterable[tuple[Value, Key, Row]],
 ) -> None:
     store = reference.child
-    if action is ReferentialAction.CASCADE and all(new is None for new in values.values()):
-        transaction.delete_many(store, [child_key for _, child_key, _ in children])
-        return
     rules = transaction.row_rules(store)
     positions = store.definition.column_positions(columns)
     defaults = rules.defaults(transaction) if action is ReferentialAction.SET_DEFAULT else None

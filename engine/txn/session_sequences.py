@@ -3,9 +3,9 @@
 Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import lru_cache
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from uuid import UUID, uuid4
 
 from exdbsql.engine.txn.sequences import Position, SequenceValues, after_value
@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
 
+T = TypeVar("T")
 
 _UUIDS: Final = 0
 """In the place of a sequence's id, which is never 0: what gen_random_uuid gave."""
@@ -42,6 +43,9 @@ class SessionSettings(Protocol):
 
     def set(self, name: str, value: str | None, local: bool) -> None:
         """Change the value; None restores the default."""
+
+    def run_as(self, role: str, work: Callable[[], T], restricted: bool) -> T:
+        """The session's part of `SessionValues.run_as`."""
 
     def copy(self) -> "SessionSettings":
         """The current values, independent of the session."""
@@ -101,6 +105,19 @@ class SessionValues:
         self.statement: dict[int, list[Any]] | None = None
         self.last_copy: SessionValues | None = None
         self.former: dict[int, Iterator[Any]] = {}
+
+    def run_as(self, role: str, work: Callable[[], T], *, restricted: bool = False) -> T:
+        """Call `work` with `role` as the current user. All code that runs on behalf of another role goes through here.
+
+        The session has only that role's privileges, and cannot set ``role`` or ``session_authorization``. Calls nest.
+        `restricted` selects PostgreSQL's security-restricted operation, whose changes of settings are undone.
+        """
+        user = self.current_user
+        try:
+            self.current_user, self.last_copy = role, None
+            return work() if self.settings is None else self.settings.run_as(role, work, restricted)
+        finally:
+            self.current_user, self.last_copy = user, None
 
     def copy(self) -> "SessionValues":
         """Return a read-only copy, which is reused until the state changes."""

@@ -590,6 +590,10 @@ class Transaction(Reads):
         """The table of that name; ProgrammingError 42P01 if there is none."""
         return self.definitions.table(name)
 
+    def permanent_table(self, name: str) -> TableStore:
+        """Like `table`, but ignores temporary tables."""
+        return (self.catalog or self._database).table(name)
+
     def use_temporary(self, temporary: PrivateCatalog | None) -> None:
         """Set the visible temporary tables, before the first statement."""
         self.temporary = self.temporary_before = temporary

@@ -21,11 +21,11 @@ def lock_tables(session: CommandSession, statement: LockTables) -> None:
         block.begin(Modes())
     privileges = ["SELECT"] if mode == ACCESS_SHARE_LOCK else []
     privileges += ["INSERT"] if mode <= ROW_EXCLUSIVE_LOCK else []
+    privileges += ["UPDATE", "DELETE", "TRUNCATE"]
     session.coordination.begin_statement()
     transaction, dictionary = block.transaction, session.engine.dictionary
     for name, text in statement.tables:
-        for store in _tables_of(session, name, text):
-            session.require_privilege(store.definition, *privileges, "UPDATE", "DELETE", "TRUNCATE")
+        for store in _tables_of(session, name, text, privileges):
             is_shared = not store.definition.is_temporary if transaction is None else transaction.is_shared(store)
             if is_shared and not session.coordination.lock_table(store, mode, statement.waits):
                 raise OperationalError(
@@ -41,9 +41,18 @@ def lock_tables(session: CommandSession, statement: LockTables) -> None:
                 transaction.refresh()  # the old snapshot could not read the table, and has read no other
 
 
-def _tables_of(session: CommandSession, name: str, text: str) -> list[TableStore]:
-    """A table, or the tables of a view. The planner reports an unknown name."""
+def _tables_of(session: CommandSession, name: str, text: str, privileges: list[str]) -> list[TableStore]:
+    """A table, or the tables of a view. The planner reports an unknown name.
+
+    The role needs one of the privileges on the relation, and the owner of a view needs one on what the view reads.
+    """
     store = named_table(session.tables, name)
     if store is not None:
+        session.require_privilege(store.definition, *privileges)
         return [store]
-    return [session.tables[table] for table in sorted(session.plan_query(f"SELECT 1 FROM {text}").tables)]
+    planned = session.plan_query(f"SELECT 1 FROM {text}")
+    access, user = planned.dictionary.access, session.settings.current_user
+    if not access.is_superuser(user):
+        for needed in planned.statement.requirements:
+            access.require(needed.role or user, needed.key, *privileges)
+    return [session.tables[table] for table in sorted(planned.tables)]

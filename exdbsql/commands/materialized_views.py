@@ -1,5 +1,6 @@
 """Executes CREATE and REFRESH MATERIALIZED VIEW. The query runs on this node, and the other nodes receive its rows."""
 
+from functools import partial
 from typing import Any
 
 from exdbsql.commands.context import CommandSession
@@ -28,7 +29,7 @@ def materialize(session: CommandSession, statement: Materialize) -> tuple[str, i
     is_new, count = statement.query is not None, -1
     tag = f"{'CREATE' if is_new else 'REFRESH'} MATERIALIZED VIEW"
     session.block.check_writable(tag)
-    name = session.names.new(statement.name) if is_new else session.names.relation(statement.name)
+    name = session.names.new(statement.name) if is_new else session.names.exactly(statement.name)
     if statement.if_not_exists and name in session.permanent_dictionary.relation_names():
         message = f'NOTICE: relation "{statement.name[-1]}" already exists, skipping'
         session.notice(Notice(message, sqlstate.DUPLICATE_TABLE))
@@ -111,20 +112,14 @@ def _query_of(session: CommandSession, view: Table) -> PlannedStatement:
 
 
 def _query_rows(session: CommandSession, transaction: Transaction, view: Table) -> list[tuple[Any, ...]]:
-    """Run the query with the privileges of the view's owner. Its calls of set_config have no lasting effect."""
+    """Run the query as the view's owner, in a security-restricted operation."""
     query = _query_of(session, view)
-    access, values = transaction.below.access, transaction.given_values
+    access = transaction.below.access
     owner = access.acl(ObjectKey("table", view.name)).owner
     for needed in query.statement.requirements:
         access.require(needed.role or owner, needed.key, needed.privilege)
     positions = column_positions([column.name for column in query.statement.columns or ()], view.column_names)
-    user, values.current_user = values.current_user, owner
-    settings = session.settings
-    saved, settings.is_restricted = settings.values, True
-    try:
-        rows = session.run_nested(transaction, query, query.bind(None))
-    finally:
-        values.current_user, settings.is_restricted = user, False
-        settings.go_back(saved)
+    run = partial(session.run_nested, transaction, query, query.bind(None))
+    rows = transaction.given_values.run_as(owner, run, restricted=True)
     columns = list(zip(positions, view.column_types, strict=True))
     return [tuple(t.coerce(row[at]) for at, t in columns) for row in rows]

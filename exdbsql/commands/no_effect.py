@@ -5,9 +5,12 @@ from typing import Final
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA, read_column_names
+from exdbsql.schema.base.stored_names import bare_name, stored_schema
+from exdbsql.schema.changes.ownership import relation_key
+from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.access import ObjectKey, denied, schema_key
+from exdbsql.schema.model.search_path import Names, missing_schema
 from exdbsql.schema.types.token_reader import TokenReader
 
 _RELATION_KINDS: Final = ("table", "index")
@@ -15,9 +18,9 @@ _RELATION_KINDS: Final = ("table", "index")
 
 @dataclass(frozen=True, slots=True)
 class Relation:
-    """A relation that a statement names, with the columns that it names."""
+    """A relation as a statement names it, with the columns that it names."""
 
-    name: str
+    parts: tuple[str, ...]
     columns: tuple[str, ...] = ()
 
 
@@ -27,26 +30,63 @@ class NoEffect:
 
     Attributes:
         tag: the command tag.
-        relations: the objects that must exist.
+        relations: the relations that it names.
+        kind: the word after REINDEX.
+        schema: the name after REINDEX SCHEMA.
     """
 
     tag: str
     relations: tuple[Relation, ...] = ()
+    kind: str = ""
+    schema: str = ""
 
-    def check(self, dictionary: Dictionary) -> None:
-        """Raise ProgrammingError (42P01, 42703) if the statement names an object that does not exist."""
-        known = dictionary.relation_names()
+    def check(self, names: Names) -> list[str]:
+        """Return a warning for each relation that VACUUM or ANALYZE skips, because the current role does not own it.
+
+        Raises:
+            ProgrammingError: an object does not exist (42P01, 42703, 3F000), or the role lacks a right (42501).
+        """
+        access, user, database = names.dictionary.access, names.path.user, names.path.database
+        owns_database = access.owns(user, ObjectKey("database", database))
+        if self.kind == "schema":
+            if not names.has_schema(self.schema):
+                raise missing_schema(self.schema)
+            access.require_owner(user, ObjectKey("schema", stored_schema(database, self.schema)))
+        elif self.kind in ("database", "system") and not owns_database:
+            raise denied(f"must be owner of database {database or names.path.default_database}")
+        warnings = []
         for relation in self.relations:
-            name = relation.name.removeprefix(f"{TEMPORARY_SCHEMA}.")
-            if name not in known:
-                raise ProgrammingError(
-                    f'relation "{name}" does not exist', sqlstate=states.UNDEFINED_TABLE, hint=did_you_mean(name, known)
-                )
-            for column in relation.columns:
-                if not dictionary.table(name).has_column(column):
-                    raise ProgrammingError(
-                        f'column "{column}" of relation "{name}" does not exist', sqlstate=states.UNDEFINED_COLUMN
-                    )
+            name = _stored_name(relation, names)
+            key = None if names.is_temporary(name) else relation_key(names.dictionary, name)
+            if key is not None:
+                access.require(user, schema_key(name), "USAGE")
+            if key is None or access.owns(user, key) or (owns_database and not self.kind):
+                _check_columns(relation, name, names)
+            elif self.kind:
+                raise denied(f"must be owner of {self.kind} {bare_name(name)}")
+            else:
+                reason = f"only table or database owner can {self.tag.lower()} it"
+                warnings.append(f'WARNING: skipping "{bare_name(name)}" --- {reason}')
+        return warnings
+
+
+def _stored_name(relation: Relation, names: Names) -> str:
+    name = names.exactly(relation.parts)
+    if not names.is_relation(name):
+        raise ProgrammingError(
+            f'relation "{".".join(relation.parts)}" does not exist',
+            sqlstate=states.UNDEFINED_TABLE,
+            hint=did_you_mean(name, names.dictionary.relation_names()),
+        )
+    return name
+
+
+def _check_columns(relation: Relation, name: str, names: Names) -> None:
+    for column in relation.columns:
+        if not names.dictionary.table(name).has_column(column):
+            raise ProgrammingError(
+                f'column "{column}" of relation "{name}" does not exist', sqlstate=states.UNDEFINED_COLUMN
+            )
 
 
 def read_vacuum(reader: TokenReader) -> NoEffect:
@@ -68,10 +108,12 @@ def read_reindex(reader: TokenReader) -> NoEffect:
         raise reader.syntax_error(expected="INDEX, TABLE, SCHEMA or DATABASE")
     reader.accept("concurrently")
     if kind.value in _RELATION_KINDS:
-        return NoEffect("REINDEX", relations=(Relation(".".join(reader.dotted_name())),))
+        return NoEffect("REINDEX", (Relation(tuple(reader.dotted_name())),), kind.value)
+    if kind.value == "schema":
+        return NoEffect("REINDEX", kind="schema", schema=reader.name())
     if reader.peek() is not None:
         reader.name()
-    return NoEffect("REINDEX")
+    return NoEffect("REINDEX", kind=kind.value)
 
 
 def _maintenance(reader: TokenReader, tag: str, *options: str) -> NoEffect:
@@ -86,7 +128,7 @@ def _maintenance(reader: TokenReader, tag: str, *options: str) -> NoEffect:
 def _relations(reader: TokenReader) -> tuple[Relation, ...]:
     found: list[Relation] = []
     while not found or reader.accept_symbol(","):
-        name = ".".join(reader.dotted_name())
+        parts = tuple(reader.dotted_name())
         columns = read_column_names(reader) if reader.next_is_symbol("(") else []
-        found.append(Relation(name, tuple(column for column, _ in columns)))
+        found.append(Relation(parts, tuple(column for column, _ in columns)))
     return tuple(found)

@@ -4,7 +4,6 @@ from dataclasses import replace
 
 from exdbsql.commands.control import Control, CreateTableAs, LockTables, SetConstraints, Truncate
 from exdbsql.commands.copy.statement import Copy
-from exdbsql.commands.no_effect import NoEffect
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.errors import ProgrammingError
@@ -12,7 +11,7 @@ from exdbsql.schema.model.references import dotted_name
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
 
-WITH_NAMES = (Truncate, LockTables, Copy, CreateTableAs, NoEffect, SetConstraints)
+WITH_NAMES = (Truncate, LockTables, Copy, CreateTableAs, SetConstraints)
 
 
 def resolved_statement(statement: Control, sql: str, names: Names) -> Control:
@@ -36,8 +35,6 @@ def resolved_statement(statement: Control, sql: str, names: Names) -> Control:
             return replace(statement, tables=tuple((relation(name), text) for name, text in statement.tables))
         case Copy() if statement.table:
             return replace(statement, table=relation(statement.table))
-        case NoEffect():
-            return replace(statement, relations=tuple(replace(r, name=relation(r.name)) for r in statement.relations))
         case CreateTableAs():
             if statement.on_commit is None:
                 return replace(statement, name=names.new(statement.parts))

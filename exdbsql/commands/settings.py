@@ -5,7 +5,7 @@
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, TypeVar
 
 from exdbsql.commands.setting_definitions import CUSTOM, MESSAGE_LEVELS, SETTINGS, find_setting, unknown_setting
 from exdbsql.commands.setting_types import Setting
@@ -15,6 +15,8 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, denied
 from exdbsql.schema.values.date_style import DateStyle, parse_date_style
 from exdbsql.schema.values.session_zone import parse_zone
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,14 +38,16 @@ class Settings:
         values: the current values.
         before: the values before the transaction's first change, or None.
         changed: called after every change.
-        current_user, session_user: the roles that the settings "role" and "session_authorization" select.
+        selected_role, session_user: the roles that the settings "role" and "session_authorization" select.
+        current_user: the role whose privileges apply. It is `selected_role`, except within `run_as`.
         check_identity: called with the name and value before one of those two is set.
         identity_changed: called when one of those roles has changed.
-        is_restricted: whether a query runs on behalf of another role, which forbids changing those roles.
+        is_restricted: whether a security-restricted operation is running.
         is_superuser: whether a role is a superuser.
     """
 
     __slots__ = (
+        "_acting",
         "_custom",
         "_defaults",
         "before",
@@ -54,6 +58,7 @@ class Settings:
         "is_restricted",
         "is_standby",
         "is_superuser",
+        "selected_role",
         "session_user",
         "values",
     )
@@ -64,7 +69,8 @@ class Settings:
         self.before: Values | None = None
         self.changed: Callable[[], None] = lambda: None
         self._defaults = {"role": "none", "session_authorization": SUPERUSER}
-        self.current_user = self.session_user = SUPERUSER
+        self.current_user = self.selected_role = self.session_user = SUPERUSER
+        self._acting: str | None = None
         self.check_identity: Callable[[str, str], None] = lambda name, value: None
         self.identity_changed: Callable[[], None] = lambda: None
         self.is_restricted = False
@@ -116,6 +122,7 @@ class Settings:
         other = Settings()
         other.values, other._custom, other._defaults = self.values, self._custom, self._defaults
         other.is_superuser, other.current_user, other.is_standby = self.is_superuser, self.current_user, self.is_standby
+        other._acting, other.is_restricted = self._acting, self.is_restricted
         return other
 
     def date_style(self) -> DateStyle:
@@ -149,8 +156,9 @@ class Settings:
                 (55P02).
         """
         setting = self._find(name)
-        if self.is_restricted and name in _IDENTITY:
-            raise denied(f'cannot set parameter "{name}" within security-restricted operation')
+        if self._acting is not None and name in _IDENTITY:
+            place = "security-restricted operation" if self.is_restricted else "security-definer function"
+            raise denied(f'cannot set parameter "{name}" within {place}')
         if setting.is_privileged and not self.is_superuser(self.current_user):
             raise denied(f'permission denied to set parameter "{name}"')
         if setting.check is None:
@@ -188,11 +196,38 @@ class Settings:
         """What is set is what was set once."""
         if values is not self.values:
             self.values = values
-            role, user = map(self.get, _IDENTITY)
-            identity = user if role == "none" else role, user
-            if identity != (self.current_user, self.session_user):
-                self.current_user, self.session_user = identity
+            if self._choose_roles():
                 self.identity_changed()
+            self.changed()
+
+    def _choose_roles(self) -> bool:
+        """Derive the three roles from the values, and return whether one has changed."""
+        before = self.current_user, self.selected_role, self.session_user
+        role, self.session_user = map(self.get, _IDENTITY)
+        self.selected_role = self.session_user if role == "none" else role
+        self.current_user = self._acting or self.selected_role
+        return before != (self.current_user, self.selected_role, self.session_user)
+
+    def run_as(self, role: str, work: Callable[[], T], restricted: bool) -> T:
+        """The settings' part of :meth:`~exdbsql.engine.txn.session_sequences.SessionValues.run_as`."""
+        outer, values = (self._acting, self.is_restricted), self.values
+        try:
+            self._act(role, restricted or self.is_restricted)
+            return work()
+        finally:
+            undone = values if restricted and self.values is not values else None
+            try:
+                self._act(*outer, undone)
+            except BaseException:  # a cancellation must not leave the session with the other role
+                self._act(*outer, undone)
+                raise
+
+    def _act(self, role: str | None, restricted: bool, values: Values | None = None) -> None:
+        """Calling this again completes an interrupted call."""
+        self._acting, self.is_restricted, self.values = role, restricted, values or self.values
+        self._choose_roles()
+        self.identity_changed()
+        if values is not None:
             self.changed()
 
     def end_transaction(self, *, undo: bool) -> None:

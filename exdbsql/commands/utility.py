@@ -130,7 +130,9 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
         case AlterCluster():
             return alter_cluster(session, statement)
         case NoEffect():
-            statement.check(session.dictionary)
+            session.check_roles()
+            for warning in statement.check(session.names):
+                session.notice(warning)
             return _done(statement.tag)
         case AccessText():
             return _change_access(session, database, statement)

@@ -29,12 +29,12 @@ class Authorization:
         settings.is_superuser = lambda role: engine.dictionary.access.is_superuser(role)
 
     @property
-    def identity(self) -> tuple[int, str, str] | None:
+    def identity(self) -> tuple[int, str, str, str] | None:
         """A value that sessions with equal rights share, or None for the built-in superuser."""
         settings = self._settings
         if self._login.name == settings.session_user == settings.current_user == SUPERUSER:
             return None
-        return self._login.id, settings.session_user, settings.current_user
+        return self._login.id, settings.session_user, settings.selected_role, settings.current_user
 
     def login_name(self) -> str:
         """The current name of the role that logged in, or "" if it was dropped."""
@@ -97,7 +97,7 @@ class Authorization:
         if login is None or login.id != self._login.id:
             raise OperationalError(f'role "{self._login.name}" no longer exists', sqlstate=states.INVALID_AUTHORIZATION)
         self._check_identity("session_authorization", settings.session_user)
-        self._check_identity("role", settings.current_user)
+        self._check_identity("role", settings.selected_role)
         return access
 
     def _check_identity(self, setting: str, name: str) -> None:

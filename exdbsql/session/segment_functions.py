@@ -20,8 +20,8 @@ from exdbsql.engine.replication.shipments import form_of
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
-from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import check_expression
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types import codec
 from exdbsql.session.owner import SessionOwner
@@ -53,13 +53,12 @@ class SegmentFunctions:
 
     def _store(self, name: str, form: str | None = None) -> TableStore:
         self._replication()
-        stored = self._session.names.loosely(name, name.split(".", 1))
-        if stored in self._session.dictionary.views:
+        names = Names(self._session.permanent_dictionary, self._session.path)
+        stored = names.loosely(name, name.split(".", 1))
+        if stored in names.dictionary.views:
             raise ProgrammingError(f'"{name}" is a view, not a table', sqlstate=states.WRONG_OBJECT_TYPE)
         store = self._database.engine.table(stored)
         self._session.require_privilege(store.definition, "SELECT")
-        role = self._session.block.given_values.current_user  # during a refresh, the owner of the materialized view
-        self._database.engine.dictionary.access.require_use(role, ObjectKey("table", stored), "SELECT")
         if form not in (None, form_of(store)):
             raise altered(stored)
         return store

@@ -1,7 +1,9 @@
 """Implements ``current_setting``, ``set_config`` and ``pg_settings`` for a session."""
 
+from collections.abc import Callable
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
 
 from exdbsql.commands.setting_definitions import OF_TRANSACTION, SETTINGS, shown_name
 from exdbsql.commands.setting_types import number_text
@@ -12,6 +14,8 @@ from exdbsql.engine.query.functions.preset_settings import SETTINGS as PRESET
 if TYPE_CHECKING:
     from exdbsql.session.activity import Activity
     from exdbsql.session.transaction_block import TransactionBlock
+
+T = TypeVar("T")
 
 
 class SettingFunctions:
@@ -34,8 +38,15 @@ class SettingFunctions:
             self._settings.set(name, value, local=local, in_transaction=True)
             return
         modes = self._block.modes.of_setting(name, value)
-        if not self._block.autocommitting:
+        if not (self._block.autocommitting or self._settings.is_restricted):  # otherwise it would end with the query
             self._block.set_modes(modes)
+
+    def run_as(self, role: str, work: Callable[[], T], restricted: bool) -> T:
+        """Call `work` as another role. A copy also switches its session, which `activity` asks for privileges."""
+        session = self._block.given_values
+        if session.settings is not self:
+            work = partial(session.run_as, role, work, restricted=restricted)
+        return self._settings.run_as(role, work, restricted)
 
     def describe(self) -> list[dict[str, object]]:
         """The rows of ``pg_settings``, by column name."""

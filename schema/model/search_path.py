@@ -126,6 +126,25 @@ class Names:
             return parts[-1]
         return self._resolve(parts, self.is_relation)
 
+    def is_hidden(self, parts: Sequence[str]) -> bool:
+        """Whether a qualified name means a permanent relation whose stored name a temporary one has taken."""
+        return tuple(parts[-2:-1]) == (PUBLIC_SCHEMA,) and self.relation(parts) in self.dictionary.hidden
+
+    def exactly(self, parts: Sequence[str]) -> str:
+        """Like `relation`, but a name in the schema public never means a temporary relation.
+
+        Raises:
+            ProgrammingError: 42P01, only a temporary relation has the name.
+            NotSupportedError: a temporary relation hides the permanent one.
+        """
+        name = self.relation(parts)
+        if tuple(parts[-2:-1]) == (PUBLIC_SCHEMA,) and self.is_temporary(name):
+            if name not in self.dictionary.hidden:
+                raise ProgrammingError(f'relation "public.{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+            kind = self.dictionary.kind_of_relation(name).lower()
+            raise NotSupportedError(f'"public.{name}" while a temporary {kind} hides it is not supported')
+        return name
+
     def type(self, parts: Sequence[str]) -> str:
         """Like `relation`, for a user-defined type."""
         return self._resolve(parts, self.dictionary.types.__contains__)
@@ -133,7 +152,7 @@ class Names:
     def loosely(self, name: str, parts: Sequence[str]) -> str:
         """The relation whose own name is `name`, which may contain dots, or else the one that `parts` name."""
         whole = self.relation((name,))
-        return whole if self.is_relation(whole) else self.relation(parts)
+        return whole if self.is_relation(whole) else self.exactly(parts)
 
     def constraint(self, parts: Sequence[str]) -> str:
         """Like `relation`, for a constraint."""

@@ -7,6 +7,7 @@ from functools import lru_cache, partial
 from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
+from exdbsql.engine.query.runtime.digests import HiddenTable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, TEMPORARY_SCHEMA
@@ -85,4 +86,5 @@ def _sequence(names: Names, text: str) -> str:
 
 
 def _table(names: Names, text: str) -> str:
-    return names.loosely(text, split_identifiers(text))
+    parts = split_identifiers(text)
+    return HiddenTable(parts[-1]) if names.is_hidden(parts) else names.loosely(text, parts)

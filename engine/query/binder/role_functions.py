@@ -59,7 +59,7 @@ class PrivilegeInquiry:
         if self._kind == "table" and self._is_catalog(target):
             return access.is_superuser(name) or ("SELECT", False) in wanted
         key = self._object(target)
-        if key is not None and key.kind == "table" and self._dictionary.tables[key.name].is_temporary:
+        if key is not None and self._kind in ("table", "sequence") and self._names.is_temporary(key.name):
             return True
         return None if key is None else any(access.allows(name, key, one, grantable=option) for one, option in wanted)
 
@@ -96,7 +96,7 @@ class PrivilegeInquiry:
             return None if name is None else ObjectKey("schema", self._names.schemas.get(name, name))
         if isinstance(target, int):
             return relation_key(self._dictionary, self._relations.get(target, ""))
-        key = relation_key(self._dictionary, self._names.relation(split_identifiers(target)))
+        key = relation_key(self._dictionary, self._names.exactly(split_identifiers(target)))
         if key is None:
             raise ProgrammingError(f'relation "{target}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return key

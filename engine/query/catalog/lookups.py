@@ -13,7 +13,7 @@ from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import split_name
-from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
+from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.search_path import missing_schema, split_identifiers
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.registry import TYPES
@@ -46,7 +46,7 @@ class Lookups:
             return self._source.namespaces[parts[-1]]
         if parts[-1] in oids.CATALOGS and parts[:-1] in ((), ("pg_catalog",)):
             return oids.CATALOGS[parts[-1]]
-        if (oid := oids.class_oid(self._names.relation(parts))) not in self._source.relations:
+        if (oid := oids.class_oid(self._names.exactly(parts))) not in self._source.relations:
             raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return oid
 
@@ -97,7 +97,9 @@ class Lookups:
         """Like `oid`, but None for an unknown name."""
         try:
             return self.oid(kind, text)
-        except DatabaseError:
+        except DatabaseError as error:
+            if kind == "regclass" and isinstance(error, NotSupportedError):
+                raise
             return None
 
     def name(self, kind: str, oid: int) -> str:

@@ -23,6 +23,7 @@ from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.definitions.expression_checks import check_is_volatile
 from exdbsql.engine.query.ir.statements import CheckedRow
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema.model.domains import expanded
@@ -36,7 +37,9 @@ _OF_ROW: Final = ("row", "txn=None")
 
 def row_functions(table: Table, catalog: Catalog) -> RowFunctions:
     """Compile what `table` says of its rows."""
-    return RowFunctions(accepted_function(table, catalog), _defaults(table, catalog))
+    whole = expanded(table)
+    uses_session = any(check_is_volatile(catalog.dictionary, whole, check) for check in whole.checks)
+    return RowFunctions(accepted_function(table, catalog), _defaults(table, catalog), uses_session)
 
 
 def accepted_function(table: Table, catalog: Catalog) -> Callable[..., Row]:

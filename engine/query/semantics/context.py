@@ -15,7 +15,6 @@ from exdbsql.engine.query.parser.literal_lists import Runs
 from exdbsql.engine.query.semantics.name_log import NameLog
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -194,17 +193,10 @@ class StatementContext:
 
     def relation_name(self, node: syntax.TableRef) -> str:
         """The stored name of a relation, which need not exist."""
-        parts = list(node.parts)
         try:
-            name = self.names.relation(parts)
+            return self.names.exactly(node.parts)
         except DatabaseError as error:
             self.located(error, node)
-        if parts[-2:-1] == [PUBLIC_SCHEMA] and self.names.is_temporary(name):
-            if name not in self.dictionary.hidden:
-                raise self.error(node, f'relation "public.{name}" does not exist', sqlstate.UNDEFINED_TABLE)
-            kind = self.dictionary.kind_of_relation(name).lower()
-            raise self.unsupported(node, f'"public.{name}" while a temporary {kind} hides it')
-        return name
 
     def view(self, node: syntax.TableRef) -> View | None:
         """Resolve a view name, or return None."""
