@@ -2,7 +2,7 @@
 
 * ``console``: lines that start with ``$`` are commands of one shell session in one folder; the lines below a command
   are its output, compared as doctest does with ELLIPSIS and NORMALIZE_WHITESPACE (no lines: not compared).
-  A command that ends in ``&`` goes to the background and is ended with the document.
+  A command that ends in ``&`` goes to the background and is ended with the document, or by ``kill $!``.
 * ``python``: a program of its own; an ``output`` block right behind it is its standard output.
 * ``sql``: statements for an in-memory database of the document's own.
 * anything else (``text``, ``toml``, ``mermaid``) is not run.
@@ -57,19 +57,23 @@ class Session:
     background: list[subprocess.Popen[bytes]] = field(default_factory=list)
     nodes_starting: list[str] = field(default_factory=list)
 
-    def wait_until_ready(self, configuration: str) -> None:
-        """A reader looks whether a node has started before going on; a busy machine may take a while."""
-        listen = tomllib.loads((self.folder / configuration).read_text(encoding="utf-8"))["sql"]["listen"]
+    def wait_until_ready(self, target: str) -> None:
+        """Waits for the server of a configuration file or a data directory; a busy machine may take a while."""
+        is_node, listen = target.endswith(".toml"), "127.0.0.1:5500"
+        if is_node:
+            listen = tomllib.loads((self.folder / target).read_text(encoding="utf-8"))["sql"]["listen"]
         deadline = time.monotonic() + COMMAND_TIMEOUT_S
         while True:
             try:
                 with exdbsql.connect(f"exdb://{listen}/") as connection:
+                    if not is_node:
+                        return
                     rows = connection.cursor().execute("SHOW CLUSTER").fetchall()
                 if dict(rows)["can write to replicated tables"] == "yes":
                     return
             except exdbsql.Error as error:
-                assert time.monotonic() < deadline, f"{configuration}: {error}"
-            assert time.monotonic() < deadline, f"{configuration} is not ready after {COMMAND_TIMEOUT_S} s"
+                assert time.monotonic() < deadline, f"{target}: {error}"
+            assert time.monotonic() < deadline, f"{target} is not ready after {COMMAND_TIMEOUT_S} s"
             time.sleep(0.1)
 
     @property
@@ -81,6 +85,7 @@ class Session:
             "XDG_DATA_HOME": str(state / "data"),
             "XDG_CONFIG_HOME": str(state / "config"),
             "EXDBSQL_SHARED_DIR": self.sockets,
+            "PSQLRC": os.devnull,
             "PYTHONUNBUFFERED": "1",
             "COLUMNS": "120",
         }
@@ -92,6 +97,10 @@ class Session:
             return ""
         while self.nodes_starting:
             self.wait_until_ready(self.nodes_starting.pop())
+        if kill := re.fullmatch(r"kill (-9 )?\$!", line):
+            self.background[-1].send_signal(signal.SIGKILL if kill[1] else signal.SIGTERM)
+            self.background[-1].wait(COMMAND_TIMEOUT_S)
+            return ""
         done = forked.run(
             words_of(line), cwd=self.folder, env=self.environment, stderr=subprocess.STDOUT, timeout=COMMAND_TIMEOUT_S
         )
@@ -159,7 +168,7 @@ def commands_of(block: Block) -> Iterator[tuple[str, str]]:
         if line.startswith("$ "):
             if command:
                 yield command, "\n".join(output)
-            command, output = line[2:], []
+            command, output = re.sub(r"  +# .*", "", line[2:]), []
             while command.endswith("\\"):
                 command = command[:-1] + next(lines)
         else:

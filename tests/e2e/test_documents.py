@@ -1,6 +1,7 @@
 """The console, python and sql blocks of README.md and docs/ run and print the documented output."""
 
 import fcntl
+import shutil
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
@@ -13,7 +14,8 @@ from documents import DOCUMENTS, ROOT, Block, Session, blocks_of, check_output, 
 from loopback import ports_free
 
 DEFAULT_PORTS = [5500, 5501, 5502, 5600, 5601, 5602]
-SET_UP = {"make demo", "make test"}  # the demo has a test of its own; the tests cannot run themselves
+SET_UP = {"pip install git+URL", "exdbsql demo", "make demo", "make test"}
+"""Commands that are not run here. The demos have their own tests, and the tests cannot run themselves."""
 
 
 @pytest.mark.timeout(400)
@@ -54,11 +56,11 @@ def follow(blocks: list[Block], name: str, folder: Path) -> None:
 
 def run_console(reader: Session, block: Block, where: str) -> None:
     for command, expected in commands_of(block):
-        if command not in SET_UP:
+        if command not in SET_UP and (not command.startswith("psql ") or shutil.which("psql")):
             check_output(expected, reader.command(command), f"{where}: $ {command}")
 
 
-def test_the_readme_names_both_set_up_commands() -> None:
+def test_the_readme_names_all_set_up_commands() -> None:
     commands = {c for b in blocks_of(ROOT / "README.md") if b.language == "console" for c, _ in commands_of(b)}
     assert commands >= SET_UP
 
