@@ -13,6 +13,7 @@ from enum import IntEnum
 
 from exdbsql.schema.errors import Error
 from exdbsql.shell.commands.dispatch import Dispatcher
+from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.commands.scripts import run_file, run_lines
 from exdbsql.shell.commands.table import all_commands
 from exdbsql.shell.commands.variables import assign
@@ -52,6 +53,7 @@ class ShellOptions:
     order: tuple[str, ...] = ()
     tuples_only: bool = False
     variables: tuple[str, ...] = ()
+    extra_commands: tuple[Command, ...] = ()
 
 
 def run_shell(options: ShellOptions) -> int:
@@ -97,14 +99,14 @@ def run_shell(options: ShellOptions) -> int:
         context.link.close()
 
 
-def dispatcher_for() -> Dispatcher:
-    """A dispatcher with every command of the shell."""
-    dispatcher = Dispatcher(all_commands(lambda context, path: _include(context, path, dispatcher)))
+def dispatcher_for(extra: tuple[Command, ...] = ()) -> Dispatcher:
+    """A dispatcher with every command of the shell, and the `extra` ones."""
+    dispatcher = Dispatcher(all_commands(lambda context, path: _include(context, path, dispatcher), extra))
     return dispatcher
 
 
 def _run(context: Context, options: ShellOptions) -> int:
-    dispatcher = dispatcher_for()
+    dispatcher = dispatcher_for(options.extra_commands)
     if not options.commands and not options.files:
         return _run_input(context, dispatcher)
     result = ExitCode.DONE

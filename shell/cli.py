@@ -6,6 +6,7 @@ and 2 if no node answered. Imports are deferred so that ``exdbsql --version`` do
 
 import codecs
 import io
+import shlex
 import sys
 from importlib.metadata import version
 from importlib.util import find_spec
@@ -74,7 +75,7 @@ def init(
     written = or_exit(lambda: write_cluster(folder, plan))
     for path in written:
         click.echo(f"wrote {path}")
-    click.echo(f"Start each node in a terminal of its own:  exdbsql serve -c {folder / 'node0.toml'}")
+    click.echo(f"Start each node in a terminal of its own:  exdbsql serve -c {shlex.quote(str(written[0]))}")
     click.echo(f"Then open a shell on any of them:          exdbsql shell {plan.host}:{sql_port}")
     if http_port is not None:
         click.echo(f"The status page of node 0 is at:           http://{plan.host}:{http_port}/")
@@ -123,6 +124,48 @@ def certs(folder: Path, add: str | None, host: str | None, alt_names: tuple[str,
     for path, expiry in or_exit(lambda: renew(folder, host, alt_names, days)).items():
         click.echo(f"wrote {path}, valid until {expiry:%Y-%m-%d}" if expiry else f"wrote {path}")
     click.echo("Copy each file to its host. The nodes need no restart.")
+
+
+@main.command("add-node")
+@click.argument("folder", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
+@click.option("--host", metavar="HOST", help="The new node's machine, if DIR was written with --hosts.")
+@click.option(
+    "--alt-name", "alt_names", multiple=True, metavar="NAME", help="Another name or address of the host; repeatable."
+)
+@click.option("--serve", "run_here", is_flag=True, help="Also run the new node, in this process.")
+def add_node(folder: Path, host: str | None, alt_names: tuple[str, ...], run_here: bool) -> None:
+    """Add a node to the cluster that `exdbsql init` wrote into DIR.
+
+    The node becomes a member when it starts. The other nodes need no edit and no restart.
+    """
+    from exdbsql.daemon.deployment import add_host, is_deployment
+    from exdbsql.daemon.new_node import add_local_node
+
+    if host is not None:
+        written = or_exit(lambda: add_host(folder, host, alt_names))
+        config, advice = (
+            written / "node.toml",
+            "Copy the folder to its host, and run in it:  exdbsql serve -c node.toml",
+        )
+    elif alt_names or is_deployment(folder):
+        raise click.UsageError("give the new node's machine with --host")
+    else:
+        written = config = or_exit(lambda: add_local_node(folder))
+        advice = f"The node joins the cluster when you start it:  exdbsql serve -c {shlex.quote(str(config))}"
+    click.echo(f"wrote {written}")
+    if run_here:
+        click.echo(f"To start this node again, run:  exdbsql serve -c {shlex.quote(str(config))}")
+        _serve_node(config)
+    else:
+        click.echo(advice)
+
+
+@main.command()
+def demo() -> None:
+    """Try a cluster: three temporary nodes, and a shell that can stop and start them."""
+    from exdbsql.shell.subcommands.demo import run_demo
+
+    sys.exit(or_exit(run_demo))
 
 
 @main.command()

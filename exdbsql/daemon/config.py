@@ -364,16 +364,7 @@ def load_config(path: str | Path) -> NodeConfig:
             message begins with the file's name and names the key.
     """
     path = Path(path)
-    try:
-        text = decode_file(path.read_bytes())
-    except FileNotFoundError:
-        raise _wrong(path, "no such file", hint="`exdbsql init --nodes 3 DIR` writes configurations") from None
-    except (OSError, UnicodeError) as error:
-        raise _wrong(path, f"cannot be read: {error}") from None
-    try:
-        values = tomllib.loads(text.replace("\r\n", "\n").replace("\r", "\n"))
-    except tomllib.TOMLDecodeError as error:
-        raise _wrong(path, f"not TOML: {error}", hint=_syntax_hint(text, error)) from None
+    values = read_config(path)
     variables = apply_overrides(values, NodeConfig, os.environ)
     try:
         return check_config(values, path)
@@ -381,6 +372,20 @@ def load_config(path: str | Path) -> NodeConfig:
         if variables:
             error.hint = f"These environment variables override the file: {', '.join(variables)}."
         raise
+
+
+def read_config(path: Path) -> dict[str, Any]:
+    """Parse a configuration file without checking its keys. Raises like :func:`load_config`."""
+    try:
+        text = decode_file(path.read_bytes())
+    except FileNotFoundError:
+        raise _wrong(path, "no such file", hint="`exdbsql init --nodes 3 DIR` writes configurations") from None
+    except (OSError, UnicodeError) as error:
+        raise _wrong(path, f"cannot be read: {error}") from None
+    try:
+        return tomllib.loads(text.replace("\r\n", "\n").replace("\r", "\n"))
+    except tomllib.TOMLDecodeError as error:
+        raise _wrong(path, f"not TOML: {error}", hint=_syntax_hint(text, error)) from None
 
 
 def _syntax_hint(text: str, error: tomllib.TOMLDecodeError) -> str | None:

@@ -41,6 +41,7 @@ name = {name}
 schema = "schema.sql"
 is_disk = true
 state_dir = "state"
+memory = "100%"  # this node's share of the machine's or container's memory, or a size such as "2GB"
 
 [sql]
 listen = "{sql_listen}"
@@ -125,13 +126,27 @@ def write_deployment(
     return [folder / host for host in manifest.hosts]
 
 
-def add_host(folder: Path, host: str, alt_names: Sequence[str], days: int) -> Path:
-    """Write and return the folder of a new node, which gets the next id. Raises InterfaceError or OSError."""
+def is_deployment(folder: Path) -> bool:
+    """Whether ``exdbsql init --hosts`` wrote the folder."""
+    return (folder / _MANIFEST).exists()
+
+
+def add_host(folder: Path, host: str, alt_names: Sequence[str], days: int = CERTIFICATE_DAYS) -> Path:
+    """Write and return the folder of a new node, which gets the next id.
+
+    Raises InterfaceError or OSError. The manifest changes last, so a failed call can be repeated.
+    """
     manifest, authority = _open(folder)
     host = manifest.add(host)
     manifest.set_alt_names(host, alt_names)
     shared = {name: _read(folder / name) for name in _SHARED}
-    create_files(folder, _host_files(manifest, host, authority, shared, days))
+    files = _host_files(manifest, host, authority, shared, days)
+    config = f"{host}/node.toml"
+    if (folder / config).is_file() and _read(folder / config).partition("\n")[0] == files[config].partition("\n")[0]:
+        for name, text in files.items():  # an interrupted call wrote them for the same host and id
+            replace_file(folder / name, text)
+    else:
+        create_files(folder, files)
     replace_file(folder / _MANIFEST, manifest.text())
     return folder / host
 

@@ -1,4 +1,4 @@
-"""Writes the files of ``exdbsql init`` and ``exdbsql certs``. A secret has mode 0600 from its creation on."""
+"""Writes the files of ``exdbsql init``, ``add-node`` and ``certs``. A secret has mode 0600 from its creation on."""
 
 import os
 import secrets
@@ -14,8 +14,10 @@ from exdbsql.schema.errors import InterfaceError
 _SECRET_SUFFIXES: Final = (".key", ".secret", ".password")
 
 
-def create_files(folder: Path, files: Mapping[str, str]) -> list[Path]:
+def create_files(folder: Path, files: Mapping[str, str], mode: int = 0o666) -> list[Path]:
     """Create all files or none, and return their paths. The names are relative to `folder`.
+
+    `mode` applies to the files that are not secrets.
 
     Raises:
         InterfaceError: a file exists or cannot be written.
@@ -31,7 +33,7 @@ def create_files(folder: Path, files: Mapping[str, str]) -> list[Path]:
     try:
         with ExitStack() as undo:
             for name, text in files.items():
-                _create(folder / name, text, undo)
+                _create(folder / name, text, undo, mode)
             undo.pop_all()
     except OSError as error:
         raise InterfaceError(f"cannot write to {folder}: {error}", sqlstate=sqlstate.IO_ERROR) from None
@@ -48,9 +50,9 @@ def replace_file(path: Path, text: str) -> None:
         temporary.replace(path)
 
 
-def _create(path: Path, text: str, undo: ExitStack) -> None:
+def _create(path: Path, text: str, undo: ExitStack, mode: int = 0o666) -> None:
     path.parent.mkdir(0o700, parents=True, exist_ok=True)  # the folder will also hold the data
-    mode = 0o600 if path.suffix in _SECRET_SUFFIXES else 0o666
+    mode = 0o600 if path.suffix in _SECRET_SUFFIXES else mode
     with open(path, "x", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, mode)) as file:
         undo.callback(path.unlink, missing_ok=True)
         file.write(text)

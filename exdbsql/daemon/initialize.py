@@ -54,7 +54,7 @@ name = {name}
 schema = "schema.sql"
 is_disk = {is_disk:<5}              # true: commits are stored on disk; use the same value on all nodes
 state_dir = "state{node_id}"      # folder for the membership file and the stored data
-db_segment_size = 0          # memory limit for rows, in bytes; 0 = no limit
+memory = "{memory}%"               # this node's share of the machine's or container's memory, or a size such as "2GB"
 
 [sql]
 # Loopback clients need no password. For a cluster on several machines, use exdbsql init --hosts.
@@ -151,6 +151,7 @@ def _config_text(plan: InitPlan, node_id: int) -> str:
         file=f"node{node_id}.toml",
         name=json.dumps(plan.name, ensure_ascii=False),  # a string of JSON is one of TOML
         is_disk=json.dumps(plan.is_disk),
+        memory=100 // plan.nodes,
         host=plan.host,
         sql_port=plan.sql_port + node_id,
         members=members,

@@ -61,7 +61,7 @@ def _is_node_storage(folder: Path) -> bool:
 
 def _config(folder: Path, port: int, schema: Path | None) -> NodeConfig:
     """The environment can set every key that the command line does not determine."""
-    values: dict[str, Any] = {"database": {}, "sql": {}}
+    values: dict[str, Any] = {"database": {"memory": "100%"}, "sql": {}}
     apply_overrides(values, NodeConfig, os.environ)
     values.pop("cluster", None)
     values["database"] |= {

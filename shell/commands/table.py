@@ -7,11 +7,12 @@ from exdbsql.shell.commands.registry import Command, help_text
 from exdbsql.shell.execution.context import Context, Outcome
 
 
-def all_commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, ...]:
+def all_commands(run_file: Callable[[Context, str], Outcome], extra: tuple[Command, ...] = ()) -> tuple[Command, ...]:
     """Every command of the shell, help first.
 
     Args:
         run_file: runs a script; it lies above this module, because a script may hold commands.
+        extra: commands that the caller adds.
     """
     table: tuple[Command, ...] = ()
 
@@ -26,5 +27,6 @@ def all_commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, 
         *display.COMMANDS,
         *variables.COMMANDS,
         *files.commands(run_file),
+        *extra,
     )
     return table

@@ -34,7 +34,7 @@ def three_nodes(folder):
     base = free_ports(6).start
     write_cluster(folder, InitPlan(nodes=3, sql_port=base, cluster_port=base + 3))
     for path in folder.glob("node*.toml"):
-        path.write_text(path.read_text().replace("db_segment_size = 0", f"db_segment_size = {SEGMENT_SIZE}"))
+        path.write_text(path.read_text().replace("[database]", f"[database]\ndb_segment_size = {SEGMENT_SIZE}"))
     with local_cluster.running(folder) as cluster:
         yield cluster
 
