@@ -6,34 +6,14 @@ fifth of the CPU time of a network request.
 
 import logging
 import threading
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from queue import Empty, SimpleQueue
 from time import monotonic
 
 log = logging.getLogger("exdbsql.workers")
 
 Work = Callable[[], object]
-
-_current = threading.local()
-
-
-@contextmanager
-def blocking() -> Iterator[None]:
-    """Exempt the calling pool thread from its pool's limit while it waits for another session.
-
-    Otherwise waiters could occupy all threads, and the task that they wait for would never start. Outside a pool this
-    has no effect.
-    """
-    pool: Workers | None = getattr(_current, "pool", None)
-    if pool is None:
-        yield
-        return
-    try:
-        pool.resize(1)
-        yield
-    finally:
-        pool.resize(-1)
 
 
 class Workers:
@@ -46,6 +26,7 @@ class Workers:
 
     def __init__(self, most: int, name: str) -> None:
         self._most = most
+        self._exempt: set[object] = set()
         self._name = name
         self._queue: SimpleQueue[Work | None] = SimpleQueue()
         self._unfinished = 0
@@ -66,20 +47,25 @@ class Workers:
             self._queue.put(work)
             self._grow()
 
-    def resize(self, change: int) -> None:
-        """Add to the maximum number of threads. A surplus thread ends after its next task."""
+    def set_exempt(self, task: object, is_exempt: bool) -> None:
+        """Set whether a running task is exempt from the limit. A surplus thread ends after its next task.
+
+        The call is idempotent, so a cancellation that interrupts it cannot change the limit for good.
+        """
         with self._lock:
-            self._most += change
-            self._grow()
+            if is_exempt:
+                self._exempt.add(task)
+                self._grow()
+            else:
+                self._exempt.discard(task)
 
     def _grow(self) -> None:
-        if len(self._threads) < min(self._unfinished, self._most) and not self._has_ended:
+        while len(self._threads) < min(self._unfinished, self._most + len(self._exempt)) and not self._has_ended:
             thread = threading.Thread(target=self._work, name=f"{self._name}_{len(self._threads)}", daemon=True)
             thread.start()
             self._threads.append(thread)
 
     def _work(self) -> None:
-        _current.pool = self
         while (work := self._queue.get()) is not None:
             try:
                 work()
@@ -88,7 +74,7 @@ class Workers:
             del work  # what it holds must not live until the next one comes
             with self._lock:
                 self._unfinished -= 1
-                if len(self._threads) > self._most and not self._has_ended:
+                if len(self._threads) > self._most + len(self._exempt) and not self._has_ended:
                     self._threads.remove(threading.current_thread())
                     return
 

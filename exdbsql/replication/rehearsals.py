@@ -14,7 +14,6 @@ from itertools import chain
 from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
-from exdbsql.common.workers import blocking
 from exdbsql.engine.builds.builder import Builder, Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.database import Database as Engine
@@ -28,6 +27,7 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import early_data
 from exdbsql.replication.peer_builds import POLL_S, Announcement, AppliedLog
+from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
 

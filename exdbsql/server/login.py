@@ -31,7 +31,7 @@ log = logging.getLogger("exdbsql.service")
 
 TLS_BYTE_LIMIT: Final = 2 * messages.HANDSHAKE_LIMIT
 REFUSAL_S: Final = 1.0
-"""The time that a connection beyond `max_connections` has to name its protocol, or to cancel a statement."""
+"""The time that a connection beyond the reserved ones has to name its protocol, or to cancel a statement."""
 ROLES_WAIT_SHARE: Final = 0.4
 """The share of `authentication_timeout` for which a login waits for the roles. By default, the refusal then arrives
 within the driver's `connect_timeout`."""
@@ -61,7 +61,8 @@ class Login(asyncio.Protocol):
         self.peer = Peer.of(transport.get_extra_info("peername"))
         connected, loop = transport.get_extra_info("socket"), asyncio.get_running_loop()
         notice_vanished(connected)
-        self._refusal = self.service.refusal(connected)
+        self._refusal = self.service.refusal(connected, may_use_reserve=True)
+        is_full = self.service.free_connections <= 0
         if self._refusal is None:
             self._timer = loop.call_later(self._authenticator.policy.timeout_s, transport.abort)
         else:
@@ -70,7 +71,7 @@ class Login(asyncio.Protocol):
                 self.refuse(self._refusal)
                 return
         self.service.logins.add(self)
-        if self._refusal is not None or not self._authenticator.trusts(self.peer):
+        if is_full or not self._authenticator.trusts(self.peer):
             self._authenticator.pending.add(self, self.peer.source)
 
     def data_received(self, data: bytes) -> None:
@@ -187,7 +188,9 @@ class Login(asyncio.Protocol):
     def open_session(self, database: str | None, role: str) -> Session:
         """Open the session of an authenticated client, if the node still has room."""
         self._unregister()
-        if (refusal := self.service.refusal(self.transport.get_extra_info("socket"))) is not None:
+        is_superuser = self.service.database.engine.dictionary.access.is_superuser(role)
+        refusal = self.service.refusal(self.transport.get_extra_info("socket"), may_use_reserve=is_superuser)
+        if refusal is not None:
             raise refusal
         session = self.service.open_session(database, role)
         if self._is_provisional and role == SUPERUSER:

@@ -24,6 +24,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.executors import Executor
 from exdbsql.server.idle_timeout import IdleTimeout
+from exdbsql.server.time_slices import Task
 from exdbsql.session.session import Session
 
 if TYPE_CHECKING:
@@ -74,6 +75,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
 
     _transport: asyncio.Transport
     _handler: Handler[Request]
+    _task: Task
 
     def __init__(self, service: "SqlService") -> None:
         assert service.fibers is not None
@@ -92,9 +94,10 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         """Register the connection with the service."""
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
+        self._task = Task(self._handler.session.cancellation)
         self._service.links.add(self)
         disconnect = partial(self._service.in_loop, self._end_by_command)
-        self._handler.session.activity.serve(transport.get_extra_info("peername"), disconnect)
+        self._handler.session.activity.serve(transport.get_extra_info("peername"), disconnect, self._cancel_by_command)
         self._descriptor = transport.get_extra_info("socket").fileno()
         receiver = transport if isinstance(transport, TlsTransport) else self
         self._service.selector.readers[self._descriptor] = receiver.data_received, transport
@@ -160,11 +163,11 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
 
     def _offload(self, request: Request, executor: Executor) -> bytes:
         """Suspend this fiber while a thread executes the request."""
-        call = Call()
+        call, work = Call(), partial(self._execute, request)
 
         def execute() -> None:
             try:
-                call.settle(self._execute(request))
+                call.settle(work() if executor == "thread" else self._service.time_slices.run(self._task, work))
             except Exception as error:  # noqa: BLE001 - the fiber raises it
                 call.settle(error)
 
@@ -226,6 +229,18 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
                 del self._queue[position]
                 self._write(self._handler.refuse(request, _cancelled()))
                 return
+
+    def _cancel_by_command(self) -> None:
+        """``pg_cancel_backend``, in the thread of its caller. The event loop repeats it for the same request."""
+        request = self._running
+
+        def repeat() -> None:
+            if request is not None and self._running is request:
+                self._is_cancelled = True
+                self._cancel_running()
+
+        self._service.in_loop(repeat)
+        self._handler.session.cancel()
 
     def _cancel_running(self) -> None:
         """Cancel repeatedly until the request ends, because a statement is not cancellable in all of its phases."""

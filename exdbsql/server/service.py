@@ -2,7 +2,7 @@
 
 1. Short requests (:meth:`Handler.executor_for`) run in the loop, because a thread switch would cost more than the
    work. They run as fibers (:mod:`exdbsql.cluster.threads.fibers`), so a waiting commit does not block the loop. Other
-   requests run in the pool, which never uses a socket.
+   requests run in the pool, which never uses a socket. They take turns (:mod:`exdbsql.server.time_slices`).
 2. An idle client costs a socket and a few objects (:mod:`exdbsql.server.client_connection`).
 3. Cluster calls such as barrier and stop may wait for other nodes. They use separate threads, up to one per client.
 
@@ -34,8 +34,11 @@ from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.login import Login
 from exdbsql.server.scheduler import ScheduledConnection
 from exdbsql.server.selector import ServiceSelector
+from exdbsql.server.time_slices import TimeSlicer
 from exdbsql.session.session import Session
 
+RESERVED_CONNECTIONS: Final = 3
+"""PostgreSQL's default of `superuser_reserved_connections`."""
 CLOSING_TIMEOUT_S: Final = 5.0
 LAST_STATEMENTS_S: Final = 1.0
 """For statements that were stopped in vain all that time: ALTER CLUSTER STOP, which waits for other nodes, or a function that does not return."""
@@ -47,8 +50,8 @@ class SqlService:
     Args:
         database: what is served.
         address: where to listen; port 0 takes a free one. A SharedName: at the Unix socket of that name.
-        workers: statements that run at the same time.
-        max_connections: clients at the same time.
+        workers: statements that run at the same time, apart from those that wait or have run for long.
+        max_connections: clients at the same time. Superusers have `RESERVED_CONNECTIONS` more.
         frame_limit: bytes that one message may have.
         server_files: whether clients may COPY from and to files of this machine.
         auth: the login rules. By default, only clients that are not local need a password.
@@ -73,7 +76,8 @@ class SqlService:
         self.frame_limit = frame_limit
         self.server_files = server_files
         self.statements = Workers(workers, "exdbsql-statement")
-        self.calls = Workers(max_connections, "exdbsql-call")
+        self.time_slices = TimeSlicer(self.statements)
+        self.calls = Workers(max_connections + RESERVED_CONNECTIONS, "exdbsql-call")
         self.links: set[ScheduledConnection[Any]] = set()
         self.logins: set[Refusable] = set()
         self.authenticator = Authenticator(auth or AuthPolicy(), lambda: database.engine.dictionary.access)
@@ -100,6 +104,7 @@ class SqlService:
             self._loop.call_soon_threadsafe(self._loop.stop)
             self._thread.join()
             raise
+        self.time_slices.start()
 
     def after_fork(self) -> None:
         """In a forked process: have neither the port nor the clients."""
@@ -143,6 +148,7 @@ class SqlService:
         asyncio.run_coroutine_threadsafe(self._close(), self._loop).result()
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
+        self.time_slices.stop()
         self.statements.end(wait=True, timeout_s=LAST_STATEMENTS_S)
         self.calls.end(wait=False)
         for link in list(self.links):
@@ -181,12 +187,17 @@ class SqlService:
             "limit": self.frame_limit,
         }
 
-    def refusal(self, connected: socket.socket) -> Error | None:
-        """Why a client that has just connected is not taken, or None."""
+    @property
+    def free_connections(self) -> int:
+        """How many more clients `max_connections` allows. It is negative while reserved connections are in use."""
+        trusted_logins = len(self.logins) - len(self.authenticator.pending)  # the others have their own limit
+        return self.max_connections - len(self.links) - trusted_logins
+
+    def refusal(self, connected: socket.socket, *, may_use_reserve: bool) -> Error | None:
+        """The error for a client that cannot be admitted now, or None."""
         if self.is_stopping:
             return self.farewell()
-        trusted_logins = len(self.logins) - len(self.authenticator.pending)  # the others have their own limit
-        if len(self.links) + trusted_logins >= self.max_connections:
+        if self.free_connections + (RESERVED_CONNECTIONS if may_use_reserve else 0) <= 0:
             return OperationalError(
                 f"the node has too many connections: the limit is {self.max_connections}",
                 sqlstate="53300",

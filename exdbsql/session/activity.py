@@ -11,10 +11,10 @@ from time import monotonic, perf_counter, sleep, time
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.common.interface import FAILED, OPEN
-from exdbsql.common.workers import blocking
 from exdbsql.engine.query.catalog.oids import database_oid
 from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import DataError, Error, OperationalError
 from exdbsql.session.lock_status import blocking_pids, lock_type
 from exdbsql.session.segment_functions import SegmentFunctions
@@ -51,6 +51,7 @@ class Activity:
         self.segments = SegmentFunctions(session, self._database)
         self._client: tuple[str | None, int | None] = None, None
         self._disconnect: Callable[[Error], None] | None = None
+        self._cancel: Callable[[], None] | None = None
         session.coordination.end_session = self.end
 
     def end(self, error: Error) -> None:
@@ -62,10 +63,10 @@ class Activity:
             self._session.begin_shutdown()
             self._session.cancel()
 
-    def serve(self, peer: object, disconnect: Callable[[Error], None]) -> None:
-        """Register the client's socket address, and a thread-safe function that ends its connection."""
+    def serve(self, peer: object, disconnect: Callable[[Error], None], cancel: Callable[[], None]) -> None:
+        """Register the client's socket address, and thread-safe functions that end its connection and its request."""
         self._client = (peer[0].partition("%")[0], peer[1]) if isinstance(peer, tuple) else (None, -1)
-        self._disconnect = disconnect
+        self._disconnect, self._cancel = disconnect, cancel
         self._session.timer.time_all()
 
     @property
@@ -137,7 +138,7 @@ class Activity:
         """Cancel a session's statement. Return whether the session exists."""
         other = self._target(pid, "cancel a statement")
         if other is not None:
-            other.cancel()
+            (other.activity._cancel or other.cancel)()
         return other is not None
 
     def terminate(self, pid: int, timeout_ms: int = 0) -> bool:

@@ -21,12 +21,12 @@ from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.notifications import Notification
-from exdbsql.common.workers import blocking
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.lock_owner import POLL_S, Wanted

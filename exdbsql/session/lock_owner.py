@@ -19,11 +19,11 @@ from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.locks.weak import WeakHolder
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.cancellation import Cancellation, StatementCancelled
-from exdbsql.common.workers import blocking
 from exdbsql.engine.txn.lock_needs import Need
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import EXPLICIT, IMPLICIT, PROBE, TableLocks
+from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
 from exdbsql.session.lock_manager import LockManager, Locks, ThinLocks
 from exdbsql.session.watchdog import StatementTimedOut

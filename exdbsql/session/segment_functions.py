@@ -9,7 +9,6 @@ from itertools import compress
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.common.pages import pack_columns, unpack_page
-from exdbsql.common.workers import blocking
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.binder.definitions import bound_check
 from exdbsql.engine.query.definitions.row_functions import condition_function
@@ -19,6 +18,7 @@ from exdbsql.engine.replication.pieces import slices
 from exdbsql.engine.replication.shipments import form_of
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.search_path import Names

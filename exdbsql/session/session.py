@@ -222,6 +222,11 @@ class Session:
         notices, self.notices = self.notices, []
         return list(map(str, notices))
 
+    @property
+    def cancellation(self) -> Cancellation:
+        """The cancellation state of the running statement."""
+        return self._running
+
     def cancel(self) -> None:
         """Stop the statement that runs now, from another thread; a COPY also between two parts of its data, a SCATTER or GATHER until its
         outcome is sought, and a barrier."""

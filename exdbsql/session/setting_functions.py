@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, TypeVar
 from exdbsql.commands.setting_definitions import OF_TRANSACTION, SETTINGS, shown_name
 from exdbsql.commands.setting_types import number_text
 from exdbsql.commands.settings import Settings
-from exdbsql.common.workers import blocking
 from exdbsql.engine.query.functions.preset_settings import SETTINGS as PRESET
+from exdbsql.schema.base.preemption import blocking
 
 if TYPE_CHECKING:
     from exdbsql.session.activity import Activity

@@ -9,6 +9,7 @@ from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, c
 from exdbsql.engine.query.codegen.fixed_point import FixedPoint
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, append_to_lists, nested_loops
 from exdbsql.engine.query.codegen.scans import key_of
+from exdbsql.engine.query.codegen.yield_points import with_yield_points
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, OrderColumn, Scan, SortKey, walk
@@ -116,7 +117,7 @@ class AggregateCompiler:
         sums, key = self.module.name("sums"), self.module.name("key")
         frame.add(f"{sums} = {{}}")
         lines = [f"{key} = {code}", f"{sums}[{key}] = {sums}.get({key}, NO_SUM) + {member}"]
-        frame.lines += nested_loops(clauses, lines)
+        frame.lines += nested_loops(with_yield_points(clauses), lines)
         keys = [key] if len(plan.keys) == 1 else [f"{key}[{i}]" for i in range(len(plan.keys))]
         rows = f"[({', '.join(keys)}, exact_sum(total)) for {key}, total in {sums}.items()]"
         return frame.assign("grouped", rows)
@@ -178,7 +179,8 @@ class AggregateCompiler:
         else:
             value, own_tests = self._arguments(call, value, compiler)
         tests = [*tests, *own_tests]
-        tail = " ".join([f"for {pattern} in {members}", *tests])
+        clauses = [f"for {pattern} in {members}", *tests]
+        tail = " ".join(with_yield_points(clauses) if "(" in "".join([value, *tests]) else clauses)
         if call.order and not call.distinct:
             return self._ordered(call.order, value, tail, compiler)
         values = f"[{value} {tail}]"

@@ -11,6 +11,7 @@ from exdbsql.engine.mvcc.generated_code import indented as indented  # noqa: PLC
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.namespace import Namespace
+from exdbsql.engine.query.codegen.yield_points import with_yield_points
 from exdbsql.engine.query.rules.pipelining import Pipelining
 
 
@@ -115,6 +116,7 @@ def nested_loops(clauses: Sequence[str], lines: Sequence[str]) -> list[str]:
 
 def append_to_lists(module: Module, clauses: Sequence[str], table: str, key: str, value: str) -> list[str]:
     """Lines that append `value` to the list that a table has for `key`, for all that `clauses` run through."""
+    clauses = with_yield_points(clauses)
     if sum(clause.startswith("for ") for clause in clauses) > MOST_LOOPS:
         item = module.name("item")
         loop = f"for {item} in (({key}, {value}) {' '.join(clauses)}):"

@@ -14,6 +14,7 @@ from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
 from exdbsql.engine.query.codegen.top_rows import top_rows
 from exdbsql.engine.query.codegen.windows import WindowColumns
+from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import (
     Cut,
@@ -252,7 +253,7 @@ class RowsCompiler:
         body = Frame(self.module, [], {**frame.env, plan.table_rel: newest})
         step = self.rows(plan.step, body)
         frame.add(f"while {newest}:")
-        frame.lines += indented(body.lines)
+        frame.lines += indented([YIELD_LINE, *body.lines])
         if plan.distinct:
             frame.add(f"    {newest} = dict.fromkeys({step})")
             frame.add(f"    {newest} = [row for row in {newest} if row not in {every}]")

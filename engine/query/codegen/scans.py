@@ -168,7 +168,7 @@ class ScanCompiler:
             inner = Frame(self.module, self.module.root.lines, {})
             name = self.streams.variable(plan.rel, plan.alias, inner)
             clauses = [f"for {name} in {rows}", *self.streams.conditions(local, inner)]
-            made = self.module.root.assign(f"some_{plan.alias}", f"[{name} {' '.join(clauses)}]")
+            made = self.module.root.assign(f"some_{plan.alias}", f"[{name} {self.streams.joined(clauses)}]")
             self.module.hoisted[key] = made
         return self.module.hoisted[key], outer
 

@@ -15,6 +15,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists
 from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
 from exdbsql.engine.query.codegen.sets import SetCompiler
 from exdbsql.engine.query.codegen.windows import WindowCompiler
+from exdbsql.engine.query.codegen.yield_points import with_yield_points
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
@@ -110,7 +111,7 @@ class StreamCompiler:
         """Clauses as the tail of a comprehension, which needs a loop."""
         if not clauses or not clauses[0].startswith("for "):
             clauses = ["for _ in (None,)", *clauses]
-        return " ".join(clauses)
+        return " ".join(with_yield_points(clauses))
 
     def iterable(self, code: str, parts: object, frame: Frame) -> str:
         """`code` as the iterable of a comprehension, where Python allows no assignment expression."""
@@ -209,7 +210,7 @@ class StreamCompiler:
         right = self._inner_loops(plan.right, frame)
         conditions = self.conditions((*self._key_conditions(plan), *plan.conditions), frame)
         pattern = self.pattern(plan.right, frame)
-        code = f"[{_tuple(pattern)} {' '.join([*right, *conditions])}] or {self._nulls(plan.right)}"
+        code = f"[{_tuple(pattern)} {' '.join(with_yield_points([*right, *conditions]))}] or {self._nulls(plan.right)}"
         parts = (plan.right, plan.conditions, plan.left_keys)
         return [f"for {pattern} in {self.iterable(code, parts, Frame(self.module, frame.lines, outer))}"]
 

@@ -8,6 +8,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
@@ -22,6 +23,8 @@ def series_of_numbers(start: int, stop: int, step: int = 1) -> list[tuple[int]]:
     remaining = _range(start, stop, step)
     rows: list[tuple[int]] = []
     while remaining:
+        if preempted:
+            give_way()
         rows += zip(remaining[:_BATCH])
         remaining = remaining[_BATCH:]
     return rows
@@ -29,12 +32,12 @@ def series_of_numbers(start: int, stop: int, step: int = 1) -> list[tuple[int]]:
 
 def series_of_numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> list[tuple[Decimal]]:
     """All rows of a series of numerics."""
-    return list(_numerics(start, stop, step))
+    return [row for row in _numerics(start, stop, step) if not preempted or give_way()]
 
 
 def series_of_timestamps(start: datetime, stop: datetime, step: Interval) -> list[tuple[datetime]]:
     """All rows of a series of timestamps."""
-    return list(_moments(start, stop, step))
+    return [row for row in _moments(start, stop, step) if not preempted or give_way()]
 
 
 def _ascends(step: int | Decimal) -> bool:

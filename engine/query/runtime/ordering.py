@@ -15,6 +15,8 @@ from math import isnan
 from operator import is_, itemgetter
 from typing import Any, Final
 
+from exdbsql.schema.base.preemption import give_way, preempted
+
 Key = tuple[int, bool, bool]
 """(position in the row, descending, NULLs first)."""
 
@@ -28,6 +30,8 @@ def sorted_rows(rows: Sequence[Any], keys: Sequence[Key]) -> list[Any]:
         return list(rows)
     out = rows
     for at, descending, nulls_first in reversed(keys):
+        if preempted:
+            give_way()
         out = _sorted_by(out, at, descending, nulls_first)
     return out  # type: ignore[return-value]  # the list of the last pass
 

@@ -265,3 +265,15 @@ def test_a_running_statement_is_not_idle(serve):
         *_, cancelled, terminated = (wire.take() for _ in range(6))
     assert "statement_timeout" in cancelled[2][1]
     assert "idle-in-transaction" in terminated[1][1]
+
+
+def test_a_superuser_with_a_password_gets_a_reserved_connection(serve, admin):
+    admin.execute("CREATE USER root SUPERUSER PASSWORD 'secret'")
+    service = serve()
+    service.max_connections = 1
+    with connect(service):
+        assert user_of(service, login="root:secret", options="sslmode=require") == "root"
+        for login, sqlstate in (("ann:sesame", "53300"), ("root:wrong", "28P01")):
+            with pytest.raises(OperationalError) as caught:
+                connect(service, login=login)
+            assert caught.value.sqlstate == sqlstate

@@ -9,7 +9,7 @@ from queue import Empty, SimpleQueue
 import pytest
 
 from exdbsql.common.cancellation import StatementCancelled
-from exdbsql.common.workers import Work, Workers, blocking
+from exdbsql.common.workers import Work, Workers
 from waiting import eventually
 
 PATIENT_S = 60.0
@@ -166,8 +166,10 @@ def test_blocked_tasks_do_not_starve_the_task_that_releases_them():
     released, outcomes = threading.Event(), []
 
     def wait():
-        with blocking():
-            outcomes.append(released.wait(PATIENT_S))
+        task = object()
+        workers.set_exempt(task, True)
+        outcomes.append(released.wait(PATIENT_S))
+        workers.set_exempt(task, False)
 
     for task in (wait, wait, wait, released.set):
         workers.submit(task)

@@ -211,8 +211,11 @@ def test_clients_leave_open_files_for_the_node(tmp_path: Path, monkeypatch: pyte
     monkeypatch.setattr(server, "allow_clients", lambda wanted: 1)
 
     def work(address: str) -> None:
-        with exdb.connect(f"exdb://{address}/"), pytest.raises(exdb.OperationalError, match="the limit is 1") as caught:
-            exdb.connect(f"exdb://{address}/")
+        with exdb.connect(f"exdb://{address}/") as con:
+            con.execute("CREATE USER ann")
+            con.commit()
+            with pytest.raises(exdb.OperationalError, match="the limit is 1") as caught:
+                exdb.connect(f"exdb://ann@{address}/")
         assert caught.value.sqlstate == "53300"
 
     said = run_with(configured(tmp_path, cluster=False), work)

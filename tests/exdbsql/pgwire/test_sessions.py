@@ -100,8 +100,10 @@ def test_objects_in_other_schemas(conninfo):
 
 def test_the_connection_limit_is_reported(service, conninfo):
     service.max_connections = 1
-    with psycopg.connect(conninfo), pytest.raises(psycopg.OperationalError, match="too many connections"):
-        psycopg.connect(conninfo)
+    with psycopg.connect(conninfo, autocommit=True) as pg:
+        pg.execute("CREATE USER ann")
+        with pytest.raises(psycopg.OperationalError, match="too many connections"):
+            psycopg.connect(conninfo, user="ann")
 
 
 def test_shutdown_is_reported(service, conninfo):

@@ -17,7 +17,7 @@ from exdbsql.protocol import messages as protocol
 from exdbsql.protocol.messages import LENGTH
 from exdbsql.schema.errors import InterfaceError, OperationalError, ProtocolError
 from exdbsql.server import scheduler
-from exdbsql.server.service import SqlService
+from exdbsql.server.service import RESERVED_CONNECTIONS, SqlService
 
 
 def until(condition: Callable[[], bool]) -> None:
@@ -205,11 +205,11 @@ def test_what_a_client_that_is_gone_had_waiting_is_not_begun(service: SqlService
 
 
 def test_too_many_clients_are_refused_and_there_is_room_when_one_goes(service: SqlService) -> None:
-    cons = [remote(service) for _ in range(service.max_connections)]
+    cons = [remote(service) for _ in range(service.max_connections + RESERVED_CONNECTIONS)]
     with pytest.raises(OperationalError, match="too many connections"):
         remote(service)
     cons.pop().close()
-    until(lambda: len(service.links) < service.max_connections)
+    until(lambda: len(service.links) == len(cons))
     cons.append(remote(service))
     for con in cons:
         con.close()

@@ -1,0 +1,180 @@
+"""Shares the interpreter between the statements of the thread pool, so that new and short work goes first.
+
+A thread needs the GIL again after each system call, and then waits for every thread that computes. Dozens of such
+threads would delay a login or a heartbeat by seconds. The rules:
+
+1. Every `SLICE_S`, two statements are chosen: the one that has computed least, and that of the connection that has
+   computed least. The others pause at their next yield point (:mod:`exdbsql.schema.base.preemption`).
+2. Every `AGING_PERIOD` slices, the statement that has waited longest runs too, so none starves.
+3. A statement that waits, commits or has been cancelled is never paused.
+4. A statement can be far from a yield point. While several are, a chosen one waits `PATIENCE_S` for each of them.
+5. A statement that has paused, or has run for `LONG_S`, no longer counts towards the pool's limit. New requests
+   therefore start even if all earlier ones run for ever.
+"""
+
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from queue import SimpleQueue
+from time import monotonic, sleep
+from typing import Final, TypeVar
+
+from exdbsql.common.cancellation import Cancellation
+from exdbsql.common.workers import Workers
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.preemption import current, preempted
+
+Result = TypeVar("Result")
+
+SLICE_S: Final = 0.01
+AGING_PERIOD: Final = 4
+PATIENCE_S: Final = 0.1
+LONG_S: Final = 0.5
+
+
+@dataclass(slots=True, eq=False)
+class Task:
+    """A connection's request in a pool thread. The connection uses one object for all its requests.
+
+    Attributes:
+        running: the cancellation state of the session.
+        ran_at: when the request was last seen computing.
+        used_s: the request's share of the time during which it computed.
+        total_s: the same for all requests of the connection.
+        is_overdue: whether it has run for a whole slice after it was asked to pause (rule 4).
+        is_long: whether it has left the pool's limit (rule 5).
+        wakeups: resumes the paused thread.
+    """
+
+    running: Cancellation
+    thread: int = 0
+    began_at: float = 0.0
+    ran_at: float = 0.0
+    used_s: float = 0.0
+    total_s: float = 0.0
+    is_paused: bool = False
+    is_blocked: bool = False
+    is_overdue: bool = False
+    is_long: bool = False
+    wakeups: SimpleQueue[None] = field(default_factory=SimpleQueue)
+
+    @property
+    def is_preemptible(self) -> bool:
+        """Whether rule 3 allows a pause. Code that can be cancelled holds none of the locks of a commit."""
+        return self.running.thread > 0 and not (self.is_blocked or self.running.requested)
+
+
+def choose(tasks: list[Task], is_aging: bool, stalled_s: float) -> list[Task]:
+    """The preemptible tasks that may run in the next slice. No task has been resumed for `stalled_s`."""
+    chosen = [min(tasks, key=lambda task: task.used_s), min(tasks, key=lambda task: task.total_s)]
+    if is_aging:
+        chosen.append(min(tasks, key=lambda task: task.ran_at))
+    others = sum(task.is_overdue and not task.is_paused for task in tasks if task not in chosen)
+    if others > 1 and stalled_s < others * PATIENCE_S:
+        return [task for task in chosen if not task.is_paused]
+    return chosen
+
+
+class TimeSlicer:
+    """Schedules the requests of one pool. Its timer has a thread, because the event loop may wait for a paused one."""
+
+    def __init__(self, pool: Workers) -> None:
+        self._pool = pool
+        self._tasks: dict[int, Task] = {}
+        self._lock = new_lock()
+        self._has_tasks = threading.Event()
+        self._has_paused = self._has_ended = False
+        self._resumed_at = 0.0
+        self._timer = threading.Thread(target=self._tick, name="exdbsql-time-slices", daemon=True)
+
+    def start(self) -> None:
+        """Start the timer."""
+        self._timer.start()
+
+    def stop(self) -> None:
+        """End the timer, and let all statements run."""
+        self._has_ended = True
+        self._has_tasks.set()
+        self._timer.join()
+        self._schedule()
+
+    def run(self, task: Task, work: Callable[[], Result]) -> Result:
+        """Call `work` in this pool thread, as the next request of `task`."""
+        thread = task.thread = threading.get_ident()
+        task.began_at = task.ran_at = monotonic()
+        task.used_s = 0.0
+        self._tasks[thread] = task
+        current.on_blocking = partial(self._on_blocking, task)
+        if not self._has_tasks.is_set():
+            self._has_tasks.set()
+        try:
+            return work()
+        finally:
+            current.on_blocking = None
+            with self._lock:
+                del self._tasks[thread]
+                preempted.pop(thread, None)
+            self._pool.set_exempt(task, False)
+            task.is_long = task.is_blocked = task.is_overdue = False
+            if self._has_paused:
+                self._schedule()
+
+    def _on_blocking(self, task: Task, is_blocked: bool) -> None:
+        task.is_blocked = is_blocked
+        self._pool.set_exempt(task, is_blocked or task.is_long)
+
+    def _pause(self, task: Task) -> None:
+        """Runs at a yield point. A cancellation can arrive anywhere in it, so it takes no lock."""
+        try:
+            task.is_paused = self._has_paused = True
+            if task.is_preemptible and not self._has_ended:
+                task.wakeups.get()
+        finally:
+            task.is_paused = False
+
+    def _tick(self) -> None:
+        slices = 0
+        while self._has_tasks.wait() and not self._has_ended:
+            began = monotonic()
+            sleep(SLICE_S)
+            slices += 1
+            self._account(began)
+            self._schedule(is_aging=slices % AGING_PERIOD == 0)
+            if not self._tasks:
+                self._has_tasks.clear()
+                if self._tasks or self._has_ended:
+                    self._has_tasks.set()
+
+    def _account(self, since: float) -> None:
+        """Charge the past slice to the tasks that computed, and apply rule 5."""
+        with self._lock:
+            tasks = [task for task in self._tasks.copy().values() if not task.is_blocked]
+            now = monotonic()
+            computing = [task for task in tasks if task.is_preemptible and not task.is_paused]
+            for task in computing:
+                share_s = (now - max(since, task.began_at)) / len(computing)
+                task.used_s, task.total_s, task.ran_at = task.used_s + share_s, task.total_s + share_s, now
+            for task in tasks:
+                task.is_overdue = task.thread in preempted
+                if not task.is_long and (task.is_paused or now - task.began_at > LONG_S):
+                    task.is_long = True
+                    with suppress(RuntimeError):  # the system has no thread left, so queued requests wait longer
+                        self._pool.set_exempt(task, True)
+
+    def _schedule(self, is_aging: bool = False) -> None:
+        """Resume the tasks that may run, and ask the others to pause."""
+        with self._lock:
+            now, tasks = monotonic(), self._tasks.copy().values()
+            competing = [task for task in tasks if task.is_preemptible and not self._has_ended]
+            waiting = set(competing).difference(competing and choose(competing, is_aging, now - self._resumed_at))
+            self._has_paused = bool(waiting)
+            for task in tasks:
+                if task not in waiting:
+                    preempted.pop(task.thread, None)
+                    if task.is_paused:
+                        task.is_paused, self._resumed_at = False, now
+                        task.wakeups.put(None)
+                elif not task.is_paused:
+                    preempted[task.thread] = partial(self._pause, task)

@@ -1,0 +1,183 @@
+"""A superuser gets through to an overloaded node. The tests assert on the order of events, never on time."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing, contextmanager
+
+import psycopg
+import pytest
+
+import exdbsql
+from exdbsql.common.cancellation import BUSY, Cancellation
+from exdbsql.schema.base.preemption import preempted
+from exdbsql.server import time_slices
+from exdbsql.server.service import RESERVED_CONNECTIONS
+from exdbsql.server.time_slices import PATIENCE_S, Task, choose
+from waiting import DEADLINE_S, eventually
+
+JOIN = "SELECT count(*) FROM generate_series(1, 9999) a, generate_series(1, 9999) b, generate_series(1, 9999) c WHERE a + b < -c"
+ENDLESS = [
+    JOIN,
+    "WITH RECURSIVE r(n) AS (SELECT 1 UNION ALL SELECT n FROM r) SELECT n FROM r WHERE n < 0 LIMIT 1",
+    "SELECT count(*) FROM generate_series(1, 9999) n WHERE repeat('a', 24) || n ~ '^(a|aa)+$'",
+    "SELECT pg_sleep(10000)",
+    "SELECT pg_advisory_lock(1)",
+]
+ACTIVE = "SELECT pid FROM pg_stat_activity WHERE state = 'active' AND pid <> pg_backend_pid()"
+
+
+def connect(service, protocol, user="exdb"):
+    if protocol == "postgresql":
+        return closing(psycopg.connect(f"postgresql://{user}@{service.address}/test", autocommit=True))
+    connection = exdbsql.connect(f"exdb://{user}@{service.address}/")
+    connection.autocommit = True
+    return closing(connection)
+
+
+def sqlstate_of(connection, sql):
+    with pytest.raises((psycopg.Error, exdbsql.Error)) as caught:
+        connection.execute(sql).fetchall()
+    return caught.value.sqlstate
+
+
+@contextmanager
+def running(service, statements):
+    """Start each statement on its own connection. Yields the connection and the future SQLSTATE by process ID."""
+    with ExitStack() as stack, ThreadPoolExecutor(len(statements)) as threads:
+        clients = {}
+        try:
+            for sql in statements:
+                connection = stack.enter_context(connect(service, "postgresql"))
+                clients[connection.info.backend_pid] = connection, threads.submit(sqlstate_of, connection, sql)
+            yield clients
+        finally:
+            service.stop()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["postgresql", "native"])
+def test_a_new_session_stops_statements_while_all_workers_are_busy(service, database, protocol):
+    holder = database.connect()
+    holder.execute("SELECT pg_advisory_lock(1)")
+    with running(service, ENDLESS * 3) as clients, connect(service, protocol) as admin:
+        eventually(lambda: {pid for (pid,) in admin.execute(ACTIVE).fetchall()} == set(clients))
+        eventually(lambda: admin.execute("SELECT count(*) FROM pg_locks WHERE NOT granted").fetchone() == (3,))
+        for number, (pid, (connection, outcome)) in enumerate(list(clients.items())):
+            assert not any(other.done() for _, other in clients.values())
+            if number % 3 == 0:
+                admin.execute(f"SELECT pg_terminate_backend({pid})")
+            elif number % 3 == 1:
+                admin.execute(f"SELECT pg_cancel_backend({pid})")
+            else:
+                connection.cancel_safe()
+            assert outcome.result(DEADLINE_S) == ("57014" if number % 3 else "57P01")
+            del clients[pid]
+
+
+def test_paused_statements_time_out_and_others_finish(service):
+    finite = "SELECT count(*) FROM generate_series(1, 500) a, generate_series(1, 500) b WHERE a + b <= 501"
+    with running(service, [JOIN] * 8), connect(service, "native") as other:
+        eventually(lambda: sum(task.is_paused for task in list(service.time_slices._tasks.values())) >= 5)
+        assert other.execute(finite).fetchone() == (125_250,)
+        other.execute("SET statement_timeout = 100")
+        assert sqlstate_of(other, JOIN) == "57014"
+    assert not service.time_slices._tasks
+    assert not service.statements._exempt
+
+
+def test_work_without_a_yield_point_does_not_keep_its_worker(service, database, monkeypatch):
+    monkeypatch.setattr(time_slices, "LONG_S", 0.01)
+    released = threading.Event()
+    database.connect().create_function("held", [], "integer", lambda: int(released.wait(DEADLINE_S)))
+    with ExitStack() as stack, ThreadPoolExecutor(6) as threads:
+        connections = [stack.enter_context(connect(service, "native")) for _ in range(7)]
+        results = [threads.submit(one.execute, "SELECT held()") for one in connections[1:]]
+        eventually(lambda: len(connections[0].execute(ACTIVE).fetchall()) == 6)
+        released.set()
+        assert [result.result().fetchone() for result in results] == [(1,)] * 6
+
+
+def test_pg_cancel_backend_reaches_a_request_that_is_not_yet_cancellable(service, monkeypatch):
+    run, has_begun, is_cancelled = service.time_slices.run, threading.Event(), threading.Event()
+
+    def run_late(task, work):
+        if not has_begun.is_set():
+            has_begun.set()
+            assert is_cancelled.wait(DEADLINE_S)
+        return run(task, work)
+
+    monkeypatch.setattr(service.time_slices, "run", run_late)
+    with running(service, [JOIN]) as clients:
+        [(pid, (_, outcome))] = clients.items()
+        assert has_begun.wait(DEADLINE_S)
+        with connect(service, "native") as admin:
+            admin.execute(f"SELECT pg_cancel_backend({pid})")
+        is_cancelled.set()
+        assert outcome.result(DEADLINE_S) == "57014"
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT count(*) FROM t a, t b WHERE a.id < b.id",
+        "SELECT a.id FROM t a JOIN t b ON a.name = b.name",
+        "SELECT a.id FROM t a LEFT JOIN t b ON a.id < b.id",
+        "SELECT max(md5(name)) FROM t",
+        "SELECT name, count(*) FROM t WHERE name ~ 'a' GROUP BY name",
+        "SELECT (SELECT count(*) FROM t b WHERE b.name < a.name) FROM t a",
+        "SELECT * FROM t ORDER BY name",
+        "SELECT * FROM generate_series(1, 2)",
+        "SELECT * FROM generate_series(1.0, 2.0)",
+        "WITH RECURSIVE r(n) AS (SELECT 1 UNION SELECT n FROM r) SELECT * FROM r",
+        "UPDATE t SET name = md5(name)",
+    ],
+)
+def test_statements_have_yield_points(database, monkeypatch, sql):
+    connection, pauses = database.connect(), []
+    connection.execute("INSERT INTO t (id, name) VALUES (1, 'a'), (2, 'a')")
+    monkeypatch.setitem(preempted, threading.get_ident(), lambda: pauses.append(1))
+    connection.execute(sql)
+    assert pauses == [1]
+    preempted[threading.get_ident()] = None  # monkeypatch deletes it
+
+
+def tasks(*fields):
+    return [Task(Cancellation(), is_paused=True, used_s=used, total_s=total, ran_at=at) for used, total, at in fields]
+
+
+def test_the_shortest_statement_and_the_newest_connection_go_first():
+    oldest, _, short, new = every = tasks((9, 9, 1), (5, 5, 2), (0.001, 20, 3), (0.2, 0.2, 4))
+    assert choose(every, False, 0) == [short, new]
+    assert choose(every, True, 0) == [short, new, oldest]
+
+
+def test_statements_that_have_not_paused_delay_the_next_one_for_a_limited_time():
+    new, *overdue = every = tasks((0, 0, 0), (1, 1, 1), (1, 1, 1))
+    for task in overdue:
+        task.is_paused, task.is_overdue = False, True
+    assert not choose(every, False, PATIENCE_S)
+    assert set(choose(every, False, 2 * PATIENCE_S)) == {new}
+
+
+@pytest.mark.parametrize(
+    ("thread", "is_cancelled", "is_blocked", "expected"),
+    [(7, False, False, True), (BUSY, False, False, False), (7, True, False, False), (7, False, True, False)],
+)
+def test_commits_waits_and_cancelled_statements_are_not_paused(thread, is_cancelled, is_blocked, expected):
+    task = Task(Cancellation(), is_blocked=is_blocked)
+    task.running.thread, task.running.requested = thread, is_cancelled
+    assert task.is_preemptible == expected
+
+
+@pytest.mark.parametrize("protocol", ["postgresql", "native"])
+def test_only_superusers_get_the_reserved_connections(service, protocol):
+    service.max_connections = 2
+    with ExitStack() as stack:
+        stack.enter_context(connect(service, protocol)).execute("CREATE USER ann")
+        stack.enter_context(connect(service, protocol, "ann"))
+        for user in ["ann", None] * RESERVED_CONNECTIONS + ["exdb"]:
+            if user is None:
+                stack.enter_context(connect(service, protocol))
+                continue
+            with pytest.raises((psycopg.Error, exdbsql.Error), match="too many connections: the limit is 2"):
+                connect(service, protocol, user)
