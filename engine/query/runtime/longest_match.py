@@ -18,13 +18,38 @@ from exdbsql.schema.errors import OperationalError
 
 _STEPS: Final = 2**22
 """So many places may be visited to find one end: some seconds."""
+_STEPS_PER_CHECK: Final = 4096
 
 _REPEATS: Final = frozenset({"MAX_REPEAT", "MIN_REPEAT", "POSSESSIVE_REPEAT"})
 _UNDERSTOOD: Final = _REPEATS | {
     *("LITERAL", "NOT_LITERAL", "IN", "ANY", "SUBPATTERN", "BRANCH", "AT", "ASSERT", "ASSERT_NOT")
 }
 Places = set[int]
-_Step = Callable[[str, Places], Places]
+
+
+class _Walk:
+    """One search for an end. Sessions share an `EndFinder`, so it cannot hold this state."""
+
+    __slots__ = ("_check_at", "_check_time", "_steps", "text")
+
+    def __init__(self, text: str, check_time: Callable[[], object]) -> None:
+        self.text, self._check_time = text, check_time
+        self._steps, self._check_at = 0, _STEPS_PER_CHECK
+
+    def spend(self, steps: int) -> None:
+        self._steps += steps
+        if self._steps > _STEPS:
+            raise OperationalError(
+                "a regular expression has too many ways to match",
+                sqlstate=sqlstate.STATEMENT_TOO_COMPLEX,
+                hint="use a narrower repetition, such as [^,]* instead of .*",
+            )
+        if self._steps > self._check_at:
+            self._check_at = self._steps + _STEPS_PER_CHECK
+            self._check_time()
+
+
+_Step = Callable[[_Walk, Places], Places]
 
 
 def is_first_the_right_one(tree: Tree) -> bool:
@@ -91,23 +116,21 @@ class EndFinder:
         self._state = tree.state
         self._choose = min if _prefers_many(tree) is False else max
         self._steps = self._sequence(tree)
-        self._left = 0
 
-    def end(self, text: str, start: int) -> int:
-        """The end of the match that begins at `start`, where one does.
+    def end(self, text: str, start: int, check_time: Callable[[], object]) -> int:
+        """The end of the match that begins at `start`, where one does. `check_time` is called regularly.
 
         Raises:
             OperationalError: 54001, there are too many places to visit.
         """
-        self._left = _STEPS
-        return self._choose(self._steps(text, {start}))
+        return self._choose(self._steps(_Walk(text, check_time), {start}))
 
     def _sequence(self, tree: Tree) -> _Step:
         steps = [self._step(operation, argument) for operation, argument in tree]
 
-        def go(text: str, places: Places) -> Places:
+        def go(walk: _Walk, places: Places) -> Places:
             for step in steps:
-                places = step(text, places)
+                places = step(walk, places)
             return places
 
         return go
@@ -116,7 +139,7 @@ class EndFinder:
         match str(operation):
             case "BRANCH":
                 branches = [self._sequence(tree) for tree in argument[1]]
-                return lambda text, places: set().union(*(branch(text, places) for branch in branches))
+                return lambda walk, places: set().union(*(branch(walk, places) for branch in branches))
             case "SUBPATTERN":
                 return self._sequence(argument[3])
             case name if name in _REPEATS:
@@ -127,33 +150,25 @@ class EndFinder:
         """A character, or a condition on the place."""
         match = _compiler.compile(_parser.SubPattern(self._state, [(operation, argument)]), self._flags).match
 
-        def go(text: str, places: Places) -> Places:
-            self._spend(len(places))
+        def go(walk: _Walk, places: Places) -> Places:
+            walk.spend(len(places))
+            text = walk.text
             return {found.end() for place in places if (found := match(text, place)) is not None}
 
         return go
 
     def _repeat(self, least: int, most: Any, body: _Step) -> _Step:
-        def go(text: str, places: Places) -> Places:
+        def go(walk: _Walk, places: Places) -> Places:
             for _ in range(least):
-                places = body(text, places)
+                places = body(walk, places)
             reached, new, times = set(places), places, least
             while new and times < most:
-                new = body(text, new) - reached
+                new = body(walk, new) - reached
                 reached |= new
                 times += 1
             return reached
 
         return go
-
-    def _spend(self, steps: int) -> None:
-        self._left -= steps
-        if self._left < 0:
-            raise OperationalError(
-                "a regular expression has too many ways to match",
-                sqlstate=sqlstate.STATEMENT_TOO_COMPLEX,
-                hint="use a narrower repetition, such as [^,]* instead of .*",
-            )
 
 
 def end_finder(tree: Tree, flags: int) -> EndFinder | None:

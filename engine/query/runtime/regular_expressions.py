@@ -2,36 +2,66 @@
 
 `re` holds the GIL while it backtracks, which can take exponential time, as with ``(a+)+$b``. It is the faster engine,
 so it handles the texts for which `backtracking` proves a small bound. Other texts use `regex`, which releases the GIL
-and supports a timeout. The timeout starts small and doubles on each retry.
+and supports a timeout, but cannot resume a search. It gets a few short attempts. A search that needs more runs once in a
+child process (:mod:`.search_process`). A cancellation therefore waits for one short attempt at most.
 
-Interrupts and `statement_timeout` take effect between retries, so they wait no longer than the search has already run.
-A match that exceeds `LONGEST_SEARCH_S` is an error.
+All attempts and matches of one call share a `Budget` of processor time.
 """
 
 import re
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from functools import cached_property, lru_cache
 from itertools import islice
 from time import thread_time
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 import regex
 
 from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_length, unrolled_size
 from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
 from exdbsql.engine.query.runtime.posix_syntax import in_python, without_prefix
+from exdbsql.engine.query.runtime.search_process import SpanMatch, search_in_child
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
 
 LONGEST_SEARCH_S: Final = 5.0
-"""Processor time that a search for one match may take."""
+"""Processor time that one call of an operator or function may take."""
+MATCH_S: Final = 20e-6
+"""Further time for each match, so that the limit does not restrict the size of a text with many quick matches."""
 
 _MAX_UNROLLED: Final = 100_000
 _FIRST_SLICE_S: Final = 0.05
-Match: TypeAlias = re.Match[str] | regex.Match[str]
-_T = TypeVar("_T")
+_LAST_SLICE_S: Final = 0.2
+_MAX_ATTEMPTS: Final = 12
+_ATTEMPTS_S: Final = 0.09
+"""A search moves to a child process after it has lost this much processor time in attempts."""
+Match: TypeAlias = re.Match[str] | regex.Match[str] | SpanMatch
+
+
+class Budget:
+    """The processor time of one call.
+
+    Attributes:
+        ends_at: the value of `thread_time` at which the time is used up.
+    """
+
+    __slots__ = ("ends_at",)
+
+    def __init__(self) -> None:
+        self.ends_at = thread_time() + LONGEST_SEARCH_S
+
+    def left_s(self) -> float:
+        """The remaining time. Raises OperationalError 54001 if there is none. This is also a yield point."""
+        if preempted:
+            give_way()
+        seconds = self.ends_at - thread_time()
+        if seconds <= 0:
+            raise _too_slow()
+        return seconds
 
 
 class Expression:
@@ -53,32 +83,28 @@ class Expression:
 
     def search(self, text: str) -> Match | None:
         """The first match."""
-        found = self._first(text, 0)
-        return found if found is None or self._ends is None else self._whole(found, self._ends, text)
+        return self._first(text, 0) if self._ends is None else next(self._whole_matches(self._ends, text, 0), None)
 
-    def _first(self, text: str, start: int) -> Match | None:
+    def _first(self, text: str, start: int, budget: Budget | None = None) -> Match | None:
         """The first match that begins at `start` or later; it may end elsewhere than PostgreSQL's."""
         if len(text) <= self._plain_length:
             return self._plain.search(text, start)
-        search = self._for_long_texts().search
-        return _in_slices(lambda seconds: search(text, start, timeout=seconds, concurrent=True))
+        return _one_match(self._for_long_texts(), "search", text, start, len(text), budget or Budget())
 
-    def _whole(self, found: Match, ends: EndFinder, text: str) -> Match:
+    def _whole(self, found: Match, ends: EndFinder, text: str, budget: Budget) -> Match:
         """The match that begins where `found` does, and ends where it has to."""
-        start, end = found.start(), ends.end(text, found.start())
+        start, end = found.start(), ends.end(text, found.start(), budget.left_s)
         if end == found.end():
             return found
         if end - start <= self._plain_length:
             return self._plain.fullmatch(text, start, end) or found
-        fullmatch = self._for_long_texts().fullmatch
-        return _in_slices(lambda seconds: fullmatch(text, start, end, timeout=seconds, concurrent=True)) or found
+        return _one_match(self._for_long_texts(), "fullmatch", text, start, end, budget) or found
 
     def fullmatch(self, text: str) -> Match | None:
         """The match of all of the text."""
         if len(text) <= self._plain_length:
             return self._plain.fullmatch(text)
-        fullmatch = self._for_long_texts().fullmatch
-        return _in_slices(lambda seconds: fullmatch(text, timeout=seconds, concurrent=True))
+        return _one_match(self._for_long_texts(), "fullmatch", text, 0, len(text), Budget())
 
     def matches(self, text: str, start: int = 0, limit: int | None = None) -> Iterable[Match]:
         """Up to `limit` successive matches at or after `start`."""
@@ -86,13 +112,16 @@ class Expression:
             return islice(self._whole_matches(self._ends, text, start), limit)
         if len(text) <= self._plain_length:
             return islice(self._plain.finditer(text, start), limit)
-        return self._matches_of_long_text(text, start, limit)
+        return _all_matches(self._for_long_texts(), text, start, limit)
 
     def _whole_matches(self, ends: EndFinder, text: str, start: int) -> Iterator[Match]:
-        while start <= len(text) and (found := self._first(text, start)) is not None:
-            found = self._whole(found, ends, text)
+        budget = Budget()
+        while start <= len(text) and (found := self._first(text, start, budget)) is not None:
+            found = self._whole(found, ends, text, budget)
             yield found
             start = found.end() if found.end() > found.start() else found.end() + 1
+            budget.ends_at += MATCH_S
+            budget.left_s()
 
     def replaced(self, text: str, new: Callable[[Match], str], start: int = 0, limit: int | None = None) -> str:
         """`text` with its first `limit` matches replaced."""
@@ -113,30 +142,6 @@ class Expression:
             self._limited = regex.compile(translated, flags | regex.VERSION0)
         return self._limited
 
-    def _matches_of_long_text(self, text: str, start: int, limit: int | None) -> list[Match]:
-        """What one slice has found stays; the next goes on behind it."""
-        finditer = self._for_long_texts().finditer
-        every: list[Match] = []
-
-        def search_on(seconds: float) -> bool:
-            """Whether this has found some but not all."""
-            while every and every[-1].end() == every[-1].start():
-                every.pop()  # behind a match of nothing, a search that begins anew would find it again
-            known = len(every)
-            left = None if limit is None else limit - known
-            at = every[-1].end() if every else start
-            try:
-                every.extend(islice(finditer(text, at, timeout=seconds, concurrent=True), left))
-            except TimeoutError:
-                if len(every) == known or every[-1].end() == at:
-                    raise
-                return True
-            return False
-
-        while _in_slices(search_on):
-            pass
-        return every
-
 
 @overridable
 def most_unrolled(source: str) -> float:
@@ -144,25 +149,76 @@ def most_unrolled(source: str) -> float:
     return _MAX_UNROLLED + 2 * len(source)
 
 
-def _in_slices(search: Callable[[float], _T]) -> _T:
-    """The result of a search, which is given ever more time.
+def _one_match(
+    pattern: regex.Pattern[str], method: str, text: str, start: int, end: int, budget: Budget
+) -> Match | None:
+    """The result of the pattern's method ``search`` or ``fullmatch``."""
+    attempt: Callable[..., Match | None] = getattr(pattern, method)
+    try:
+        return attempt(text, start, end, timeout=_FIRST_SLICE_S, concurrent=True)
+    except TimeoutError:
+        pass
+    for seconds in _slices(budget):
+        with suppress(TimeoutError):
+            return attempt(text, start, end, timeout=seconds, concurrent=True)
+    return next(iter(_finish(pattern, method, text, start, end, 1, budget)), None)
 
-    `regex` counts the processor time of the process, in which other threads take part, so what this thread took decides.
-    """
-    seconds = _FIRST_SLICE_S
+
+def _all_matches(pattern: regex.Pattern[str], text: str, start: int, limit: int | None) -> list[Match]:
+    """Up to `limit` matches. Each attempt resumes after the last match."""
+    every: list[Match] = []
+    budget = Budget()
+    slices = _slices(budget)
     while True:
-        began = thread_time()
+        known = len(every)
+        left = None if limit is None else limit - known
+        seconds = next(slices, None)
+        if seconds is None:
+            return every + _finish(pattern, "finditer", text, start, len(text), left, budget)
+        with suppress(TimeoutError):
+            every.extend(islice(pattern.finditer(text, start, timeout=seconds, concurrent=True), left))
+            return every
+        while len(every) > known and every[-1].end() == every[-1].start():
+            every.pop()  # the next attempt would find an empty match again
+        if len(every) > known:
+            budget.ends_at += MATCH_S * (len(every) - known)
+            start, slices = every[-1].end(), _slices(budget)
+
+
+def _slices(budget: Budget) -> Iterator[float]:
+    """The timeouts of the attempts in this process. Other threads use up a part of each."""
+    seconds, ends_at = _FIRST_SLICE_S, thread_time() + _ATTEMPTS_S
+    for _ in range(_MAX_ATTEMPTS):
+        seconds = min(2 * seconds, _LAST_SLICE_S)
+        yield min(seconds, budget.left_s())
+        if thread_time() >= ends_at:
+            return
+
+
+def _finish(
+    pattern: regex.Pattern[str], method: str, text: str, start: int, end: int, limit: int | None, budget: Budget
+) -> list[Match]:
+    """Give a search all of the remaining time: in a child process, or in this one if the child fails."""
+    try:
+        found, used_s = search_in_child(pattern, method, text, start, end, limit, budget.left_s())
+    except TimeoutError:
+        raise _too_slow() from None
+    except OSError:
         try:
-            return search(seconds)
+            result = getattr(pattern, method)(text, start, end, timeout=budget.left_s(), concurrent=True)
+            return list(islice(result, limit) if method == "finditer" else filter(None, [result]))
         except TimeoutError:
-            share = (thread_time() - began) / seconds
-        if share * seconds > 0.9 * LONGEST_SEARCH_S:
-            raise OperationalError(
-                f"the search for a match of a regular expression took longer than {LONGEST_SEARCH_S:g} s of processor time",
-                sqlstate=sqlstate.STATEMENT_TOO_COMPLEX,
-                hint="a repetition within a repetition, as in (a+)+, multiplies the ways in which a pattern may match",
-            )
-        seconds = min(2 * seconds, LONGEST_SEARCH_S / max(share, 0.01))
+            raise _too_slow() from None
+    budget.ends_at -= used_s
+    return [*found]
+
+
+def _too_slow() -> OperationalError:
+    return OperationalError(
+        f"the search for a match of a regular expression took longer than {LONGEST_SEARCH_S:g} s of processor time",
+        sqlstate=sqlstate.STATEMENT_TOO_COMPLEX,
+        hint="a repetition within a repetition, as in (a+)+, multiplies the ways in which a pattern may match",
+    )
 
 
 @lru_cache(maxsize=512)

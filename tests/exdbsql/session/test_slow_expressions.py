@@ -1,12 +1,15 @@
 """Regular expressions that would take years: they can be cancelled, others go on meanwhile, and without either they end with an error."""
 
+import itertools
+import subprocess
+import sys
 import threading
 
 import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
-from exdbsql.engine.query.runtime import longest_match, regular_expressions
+from exdbsql.engine.query.runtime import longest_match, regular_expressions, search_process
 from exdbsql.engine.query.runtime.regular_expressions import Expression
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
 
@@ -161,4 +164,73 @@ def test_the_way_to_the_furthest_end_is_limited(con: Connection, monkeypatch: py
     with pytest.raises(OperationalError, match="too many ways") as caught:
         con.execute("SELECT regexp_replace(repeat('a', 3000), '(a|aa)+', 'y')")
     assert caught.value.sqlstate == "54001"
+    check_usable(con)
+
+
+@pytest.fixture
+def without_attempts(monkeypatch):
+    """Every search of a long text goes to a child process."""
+    monkeypatch.setattr(regular_expressions, "_FIRST_SLICE_S", 0)
+    monkeypatch.setattr(regular_expressions, "_MAX_ATTEMPTS", 0)
+
+
+@pytest.mark.parametrize("name", SLOW)
+def test_lost_attempts_count_towards_the_limit(con, monkeypatch, without_attempts, name):
+    """The clock advances by one second whenever it is read. The last search gets only the remaining time."""
+    granted = []
+
+    def search_in_child(*arguments):
+        granted.append(arguments[-1])
+        raise TimeoutError
+
+    monkeypatch.setattr(regular_expressions, "thread_time", itertools.count().__next__)
+    monkeypatch.setattr(regular_expressions, "search_in_child", search_in_child)
+    with pytest.raises(OperationalError, match="longer than 5 s") as caught:
+        con.execute(SLOW[name])
+    assert caught.value.sqlstate == "54001"
+    assert len(granted) == 1
+    assert 0 < granted[0] < 5
+
+
+@pytest.mark.parametrize("pattern", ["a|ab", "x*x*[ab]"])
+def test_the_matches_of_a_call_share_the_limit(con, monkeypatch, pattern):
+    monkeypatch.setattr(regular_expressions, "_FIRST_SLICE_S", 0.0001)
+    monkeypatch.setattr(regular_expressions, "MATCH_S", 0)
+    monkeypatch.setattr(regular_expressions, "thread_time", itertools.count(step=0.5).__next__)
+    with pytest.raises(OperationalError, match="longer than 5 s"):
+        con.execute("SELECT regexp_count(repeat('ab', 300000), ?)", (pattern,))
+
+
+@pytest.mark.parametrize("executable", [sys.executable, "", "/no/such/python"])
+def test_a_child_and_the_fallback_find_the_same_matches(monkeypatch, without_attempts, executable):
+    monkeypatch.setattr(sys, "executable", executable)
+    text, plain, limited = "xé É-ab", Expression("(é)(-)?|(q)", 2), Expression("(é)(-)?|(q)", 2)
+    plain._ends = limited._ends = None
+    limited._plain_length = -1
+
+    def described(matches):
+        return [(m.span(), m.group(), m.groups(), m.start(2), m.end(1), m.re.groups, m.string) for m in matches]
+
+    assert described(limited.matches(text)) == described(plain.matches(text))
+    assert described(limited.matches(text, 2, 1)) == described(plain.matches(text, 2, 1))
+    assert limited.fullmatch(text) is None
+    assert described([limited.search(text)]) == described([plain.search(text)])
+
+
+def test_a_cancellation_kills_the_child(con, monkeypatch, without_attempts):
+    children = []
+
+    class Child(subprocess.Popen):
+        def communicate(self, timeout):
+            if not children:
+                children.append(self)
+                threading.Thread(target=con.interrupt).start()
+            return super().communicate(timeout=timeout)
+
+    monkeypatch.setattr(regular_expressions, "LONGEST_SEARCH_S", 1000)
+    monkeypatch.setattr(subprocess, "Popen", Child)
+    with pytest.raises(OperationalError, match="cancelled"):
+        con.execute(SLOW["operator"])
+    assert children[0].returncode < 0
+    assert not search_process._queue
     check_usable(con)
