@@ -13,7 +13,7 @@ import exdbsql
 from documents import DOCUMENTS, ROOT, Block, Session, blocks_of, check_output, commands_of, session
 from loopback import ports_free
 
-DEFAULT_PORTS = [5500, 5501, 5502, 5600, 5601, 5602]
+DEFAULT_PORTS = [*range(5500, 5504), *range(5600, 5604)]
 SET_UP = {"pip install git+URL", "exdbsql demo", "make demo", "make test"}
 """Commands that are not run here. The demos have their own tests, and the tests cannot run themselves."""
 
