@@ -14,15 +14,16 @@ import secrets
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Final, Literal
 
 from exdbsql.auth.limits import PendingConnections, RateLimit
 from exdbsql.auth.peer import Peer
-from exdbsql.auth.scram import ClientExchange, ServerExchange, Verifier
+from exdbsql.auth.scram import ClientExchange, ServerExchange, proofs_in
 from exdbsql.auth.tls import ServerCertificate
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.passwords import ITERATIONS, SALT_BYTES, parse_verifier
+from exdbsql.schema.base.passwords import ITERATIONS, SALT_BYTES, Verifier, parse_verifier
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import SUPERUSER, Access
 
@@ -118,9 +119,9 @@ class Authenticator:
         with self._lock:
             self._check_rate(peer, name)
         salt = hmac.digest(self.policy.mock_key, b"mock salt " + name.encode(errors="surrogatepass"), "sha256")
-        mock = salt[:SALT_BYTES], secrets.token_bytes(32), secrets.token_bytes(32), ITERATIONS
+        mock = Verifier(salt[:SALT_BYTES], ITERATIONS, ((secrets.token_bytes(32), secrets.token_bytes(32)),))
         verifier = self._verifier(name) or mock
-        return PasswordAttempt(name, ServerExchange(verifier), lambda valid: self._finish(peer, name, verifier, valid))
+        return PasswordAttempt(name, ServerExchange(verifier), partial(self._finish, peer, name, verifier))
 
     def check_password(self, peer: Peer, user: str | None, password: str) -> str:
         """Check a password that the client has sent, and return the role. It takes milliseconds of CPU time.
@@ -150,15 +151,16 @@ class Authenticator:
                 hint=f"Try again in {math.ceil(wait_s)} s.",
             )
 
-    def _finish(self, peer: Peer, name: str, verifier: Verifier, is_valid: bool) -> None:
+    def _finish(self, peer: Peer, name: str, verifier: Verifier, is_valid: bool, guesses: int) -> None:
         """Check the rate and the verifier again: other attempts or ALTER ROLE may have run during the exchange."""
         current = self._verifier(name)
         with self._lock:
             self._check_rate(peer, name)
             if is_valid and current == verifier:
                 return
-            self._user_failures.record((peer.source, _shown(name)))
-            self._source_failures.record(peer.source)
+            for _ in range(guesses):
+                self._user_failures.record((peer.source, _shown(name)))
+                self._source_failures.record(peer.source)
             wait_s = self._wait_s(peer, name)
         cause = "the password is wrong" if current else self._why_no_verifier(name)
         _log_failure(peer, name, f"{cause}; attempts are refused for {math.ceil(wait_s)} s" if wait_s else cause)
@@ -178,7 +180,7 @@ class Authenticator:
 class PasswordAttempt:
     """One SCRAM exchange. The client is `role` once `verify` has returned."""
 
-    def __init__(self, role: str, exchange: ServerExchange, finish: Callable[[bool], None]) -> None:
+    def __init__(self, role: str, exchange: ServerExchange, finish: Callable[[bool, int], None]) -> None:
         self.role = role
         self._exchange = exchange
         self._finish = finish
@@ -194,7 +196,7 @@ class PasswordAttempt:
             OperationalError: the login failed (28P01), or too many logins have failed (28000).
         """
         server_final = self._exchange.verify(client_final)
-        self._finish(server_final is not None)
+        self._finish(server_final is not None, len(proofs_in(client_final)))
         assert server_final is not None
         return server_final
 

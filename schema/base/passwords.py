@@ -1,49 +1,60 @@
-"""SCRAM-SHA-256 verifiers in PostgreSQL's text format, and the removal of passwords from SQL text."""
+"""SCRAM-SHA-256 verifiers in PostgreSQL's text format, and the removal of passwords from SQL text.
+
+The verifier of a password with two forms (:mod:`exdbsql.schema.base.saslprep`) ends with a second pair of keys.
+"""
 
 import hashlib
+import hmac
 import os
 import re
 from base64 import b64decode, b64encode
-from contextlib import suppress
-from typing import Final
+from typing import Final, NamedTuple
 
+from exdbsql.schema.base.saslprep import password_forms
 from exdbsql.schema.base.tokens import TokenKind, scan
 
 ITERATIONS: Final = 4096
 SALT_BYTES: Final = 16
-_VERIFIER: Final = re.compile(r"SCRAM-SHA-256\$([1-9]\d{0,8}):([\w+/=]+)\$([\w+/]{43}=):([\w+/]{43}=)", re.ASCII)
+_KEYS: Final = r"\$([\w+/]{43}=):([\w+/]{43}=)"
+_VERIFIER: Final = re.compile(rf"SCRAM-SHA-256\$([1-9]\d{{0,8}}):([\w+/=]+){_KEYS}(?:{_KEYS})?", re.ASCII)
 
 
-def normalize_password(password: str) -> bytes:
-    """Apply SASLprep (RFC 4013). As in PostgreSQL, a password that it rejects or empties is used unchanged."""
-    from scramp.utils import ScramException, saslprep  # Most embedded programs never need scramp.
+class Verifier(NamedTuple):
+    """What a server stores of a password. `keys` has the stored key and the server key of each form."""
 
-    with suppress(ScramException):
-        password = saslprep(password) or password
-    return password.encode(errors="surrogatepass")
+    salt: bytes
+    iterations: int
+    keys: tuple[tuple[bytes, bytes], ...]
+
+    def __str__(self) -> str:
+        pairs = "".join(f"${b64encode(stored).decode()}:{b64encode(server).decode()}" for stored, server in self.keys)
+        return f"SCRAM-SHA-256${self.iterations}:{b64encode(self.salt).decode()}{pairs}"
+
+
+def derive_keys(form: bytes, salt: bytes, iterations: int) -> tuple[bytes, bytes, bytes]:
+    """Return the client key, the stored key and the server key (RFC 5802)."""
+    salted = hashlib.pbkdf2_hmac("sha256", form, salt, iterations)
+    client_key = hmac.digest(salted, b"Client Key", "sha256")
+    return client_key, hashlib.sha256(client_key).digest(), hmac.digest(salted, b"Server Key", "sha256")
 
 
 def make_verifier(password: str) -> str:
     """Return a verifier with a random salt."""
-    from scramp.utils import h, hi, hmac  # ScramMechanism.make_auth_info cannot skip SASLprep.
-
-    digest, random_salt = hashlib.sha256, os.urandom(SALT_BYTES)
-    salted = hi(digest, normalize_password(password), random_salt, ITERATIONS)
-    parts = random_salt, h(digest, hmac(digest, salted, b"Client Key")), hmac(digest, salted, b"Server Key")
-    salt, stored_key, server_key = (b64encode(part).decode() for part in parts)
-    return f"SCRAM-SHA-256${ITERATIONS}:{salt}${stored_key}:{server_key}"
+    salt = os.urandom(SALT_BYTES)
+    keys = tuple(derive_keys(form, salt, ITERATIONS)[1:] for form in password_forms(password))
+    return str(Verifier(salt, ITERATIONS, keys))
 
 
-def parse_verifier(text: str) -> tuple[bytes, bytes, bytes, int] | None:
-    """Return the salt, stored key, server key and iteration count, or None if `text` is not a verifier."""
+def parse_verifier(text: str) -> Verifier | None:
+    """Return None if `text` is not a verifier."""
     match = _VERIFIER.fullmatch(text)
     if match is None:
         return None
     try:
-        salt, stored_key, server_key = (b64decode(part, validate=True) for part in match.groups()[1:])
+        salt, *keys = (b64decode(part, validate=True) for part in match.groups()[1:] if part)
     except ValueError:
         return None
-    return salt, stored_key, server_key, int(match[1])
+    return Verifier(salt, int(match[1]), tuple(zip(keys[::2], keys[1::2], strict=True)))
 
 
 def redact(sql: str) -> str:

@@ -72,9 +72,14 @@ def is_access_statement(reader: TokenReader) -> bool:
 
 
 class AccessParser:
-    """Parses one statement and derives its logged form."""
+    """Parses one statement and derives its logged form.
+
+    Attributes:
+        may_store_both_forms: tells whether a verifier can have the keys of both forms of a password.
+    """
 
     def __init__(self, reader: TokenReader, current_user: str, session_user: str, database: str = "") -> None:
+        self.may_store_both_forms: Callable[[], bool] = lambda: True
         self._database = database
         self._schemas: tuple[str, ...] = ()
         self._reader = reader
@@ -223,6 +228,8 @@ class AccessParser:
         if re.fullmatch("md5[0-9a-f]{32}", token.value):
             raise self._reader.not_supported("an MD5 password hash", at=token, hint="Give the password itself.")
         verifier = token.value if parse_verifier(token.value) else make_verifier(token.value)
+        if (parsed := parse_verifier(verifier)) and len(parsed.keys) > 1 and not self.may_store_both_forms():
+            verifier = str(parsed._replace(keys=parsed.keys[:1]))
         self._replacements[token] = f"'{verifier}'"
         return verifier
 
