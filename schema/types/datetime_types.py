@@ -115,6 +115,8 @@ def parse_in_style(name: str, text: str, hint: str, *, time_only: bool = False) 
         raise _field_overflow(text)
     if style.order is None:
         raise _bad_format(name, text, ISO_ONLY_HINT)
+    if style.on_date is not None and not time_only:
+        style.on_date(text, order)
     if style.spellings is not None:
         style.spellings[text] = str(moment.time() if time_only else moment.date() if name == "date" else moment)
     return moment

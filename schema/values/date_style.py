@@ -28,6 +28,7 @@ class DateStyle:
         reads_infinity: whether ``infinity`` and ``-infinity`` are valid input.
         iso_intervals: whether intervals are written as ISO 8601 durations.
         escapes_bytes: whether bytea values are written in the escape format.
+        on_date: if given, it is called with each date or timestamp that is not ISO 8601, and with the order.
     """
 
     output: str
@@ -37,6 +38,7 @@ class DateStyle:
     reads_infinity: bool = True
     iso_intervals: bool = False
     escapes_bytes: bool = False
+    on_date: Callable[[str, str], None] | None = None
 
     def __str__(self) -> str:
         return f"{self.output}, {self.order}"

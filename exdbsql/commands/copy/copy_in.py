@@ -14,6 +14,7 @@ from typing import Any, Final, TypeVar
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.advice import BLANK_LINE
 from exdbsql.commands.copy.binary_format import BinaryReader
+from exdbsql.commands.copy.date_order import DateOrder
 from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
@@ -58,6 +59,7 @@ class CopyIn:
         self._reader = RowReader(table.name, names, kinds, copy.options)
         self._binary = BinaryReader(kinds, copy.options.encoding) if copy.options.is_binary else None
         self._is_wanted = _condition(session, copy, table, self._columns)
+        self._dates = DateOrder()
         self._received = 0
         self._is_cancelled = False
         session.copying = self
@@ -86,11 +88,11 @@ class CopyIn:
     def write(self, data: bytes | str) -> None:
         """More of the text; errors as :meth:`RowReader.feed`, and 53200 where the database has no room for it."""
         for start in range(0, len(data), PIECE):
-            self._carry_out(self._feed, data[start : start + PIECE])
+            self._carry_out(self._dates.examine, self._feed, data[start : start + PIECE])
 
     def write_rows(self, rows: Iterable[Sequence[Any]]) -> None:
         """Rows of Python values; errors as :meth:`RowReader.add`."""
-        self._carry_out(self._reader.add, rows)
+        self._carry_out(self._dates.examine, self._reader.add, rows)
 
     def finish(self) -> Answer:
         """Insert what was read; how many rows.
@@ -99,10 +101,10 @@ class CopyIn:
             IntegrityError: a constraint; with the line as its context, where it is known.
             Error: as an INSERT.
         """
-        self._carry_out(self._feed, b"", True)
+        self._carry_out(self._dates.examine, self._feed, b"", True)
         self._session.copying = None
         count = self._insert_rows(self._wanted_rows())
-        for notice in self._reader.notices():
+        for notice in (*self._reader.notices(), *self._dates.notices()):
             self._session.notice(notice)
         if self._copy.file is None:
             self._session.record_copy(count)
