@@ -30,8 +30,8 @@ class PostgresServer:
     def __init__(
         self, port: int | None = None, settings: Sequence[str] = (), primary: "PostgresServer | None" = None
     ) -> None:
-        binaries = _binaries()
-        self._as = _other_user()
+        binaries = find_binaries()
+        self._as = unprivileged_user()
         self._folder = Path(tempfile.mkdtemp(prefix="pgbench", dir="/tmp"))
         if self._as:
             shutil.chown(self._folder, self._as["user"])
@@ -82,7 +82,7 @@ class PostgresServer:
         shutil.rmtree(self._folder, ignore_errors=True)
 
 
-def _binaries() -> Path:
+def find_binaries() -> Path:
     folders = sorted(
         Path("/usr/lib/postgresql").glob("*/bin"), key=lambda folder: int(folder.parent.name), reverse=True
     )
@@ -95,7 +95,7 @@ def _binaries() -> Path:
     raise ServerNotFound("no PostgreSQL server is installed")
 
 
-def _other_user() -> dict[str, Any]:
+def unprivileged_user() -> dict[str, Any]:
     """Whom to run as: PostgreSQL refuses to run as root."""
     if os.geteuid() != 0:
         return {}
