@@ -82,3 +82,5 @@ def exdbsql_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator["Local
 
     with LocalCluster.create(tmp_path_factory.mktemp("exdbsql") / "cluster") as cluster:
         yield cluster
+        for node in list(cluster.processes):  # faster than an orderly shutdown
+            cluster.kill(node)

@@ -16,16 +16,16 @@ import time
 from typing import Final
 from urllib.parse import quote
 
-from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.common.address import Address
-from exdbsql.daemon.serve import SWITCH_INTERVAL_S, allow_clients
+from exdbsql.common.machine_memory import budget_bytes
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.server.service import SqlService
+from exdbsql.session.memory_budget import MemoryBudget, row_limit
 
-MAX_CONNECTIONS: Final = 2000
+_MEMORY: Final = "25%"
 _PARENT_CHECK_S: Final = 0.5
 
 
@@ -33,13 +33,12 @@ def main() -> None:
     """Answer requests until the input closes."""
     threading.Thread(target=_exit_with_parent, args=(os.getppid(),), daemon=True).start()
     gc.freeze()
-    switch_interval.lower(main, SWITCH_INTERVAL_S)
-    max_connections = allow_clients(MAX_CONNECTIONS)
+    memory_bytes = budget_bytes(_MEMORY)
     services: dict[str, SqlService] = {}
     for line in sys.stdin:
         command, name = json.loads(line)
         if command == "open":
-            services[name] = _open(name, max_connections)
+            services[name] = _open(name, memory_bytes)
             print(f"postgresql://{SUPERUSER}@{services[name].address}/{quote(name, safe='')}", flush=True)
         elif name in services:  # a database of an earlier process is gone already
             # Stopping waits for leaked clients and running statements, which must not delay the next test.
@@ -47,9 +46,10 @@ def main() -> None:
     os._exit(0)
 
 
-def _open(name: str, max_connections: int) -> SqlService:
-    database = Database(name, Engine(Dictionary()))
-    service = SqlService(database, Address("127.0.0.1", 0), max_connections=max_connections)
+def _open(name: str, memory_bytes: int) -> SqlService:
+    database = Database(name, Engine(Dictionary(), memory_limit=row_limit(memory_bytes)))
+    database.watch.budget = MemoryBudget(database.engine, memory_bytes)
+    service = SqlService(database, Address("127.0.0.1", 0))
     service.start()
     return service
 

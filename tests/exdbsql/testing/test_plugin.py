@@ -89,7 +89,6 @@ def test_failover(exdbsql_cluster):
         assert connection.execute("SELECT * FROM pg_tables WHERE schemaname = 'public'").fetchall() == []
         connection.execute("CREATE TABLE t (a int PRIMARY KEY); INSERT INTO t VALUES (1)")
     cluster.kill(0)
-    cluster.wait_ready(1)
     with psycopg.connect(cluster.multi_host_url) as connection:
         connection.execute("INSERT INTO t VALUES (2)")
     cluster.start(0)
