@@ -24,9 +24,37 @@ from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.server.service import SqlService
 from exdbsql.session.memory_budget import MemoryBudget, row_limit
+from exdbsql.session.process_memory import release_free_memory, resident_bytes
 
 _MEMORY: Final = "25%"
+_LARGE_BYTES: Final = 32 * 2**20
 _PARENT_CHECK_S: Final = 0.5
+
+
+class TemporaryDatabase:
+    """An empty in-memory database that is served on a free loopback port."""
+
+    def __init__(self, name: str, memory_bytes: int | None) -> None:
+        self._resident_at_start = resident_bytes()
+        database = Database(name, Engine(Dictionary(), memory_limit=memory_bytes and row_limit(memory_bytes)))
+        if memory_bytes is not None:
+            database.watch.budget = MemoryBudget(database.engine, memory_bytes)
+        self._service = SqlService(database, Address("127.0.0.1", 0))
+        self._service.start()
+        self.url = f"postgresql://{SUPERUSER}@{self._service.address}/{quote(name, safe='')}"
+
+    def drop(self) -> None:
+        """End all sessions. Free a large database at once, because it would count against the next test's memory."""
+        self._service.stop()
+        self._service.database.close()
+        watchdog = self._service.database.watch
+        del self._service
+        if resident_bytes() - self._resident_at_start > _LARGE_BYTES:
+            while watchdog.is_running:  # its thread refers to the engine
+                time.sleep(0.01)
+            del watchdog
+            gc.collect()
+            release_free_memory()
 
 
 def main() -> None:
@@ -34,29 +62,16 @@ def main() -> None:
     threading.Thread(target=_exit_with_parent, args=(os.getppid(),), daemon=True).start()
     gc.freeze()
     memory_bytes = budget_bytes(_MEMORY)
-    services: dict[str, SqlService] = {}
+    databases: dict[str, TemporaryDatabase] = {}
     for line in sys.stdin:
         command, name = json.loads(line)
         if command == "open":
-            services[name] = _open(name, memory_bytes)
-            print(f"postgresql://{SUPERUSER}@{services[name].address}/{quote(name, safe='')}", flush=True)
-        elif name in services:  # a database of an earlier process is gone already
-            # Stopping waits for leaked clients and running statements, which must not delay the next test.
-            threading.Thread(target=_drop, args=(services.pop(name),), daemon=True).start()
+            databases[name] = TemporaryDatabase(name, memory_bytes)
+            print(databases[name].url, flush=True)
+        elif name in databases:  # a database of an earlier process is gone already
+            # Dropping waits for leaked clients and running statements, which must not delay the next test.
+            threading.Thread(target=databases.pop(name).drop, daemon=True).start()
     os._exit(0)
-
-
-def _open(name: str, memory_bytes: int) -> SqlService:
-    database = Database(name, Engine(Dictionary(), memory_limit=row_limit(memory_bytes)))
-    database.watch.budget = MemoryBudget(database.engine, memory_bytes)
-    service = SqlService(database, Address("127.0.0.1", 0))
-    service.start()
-    return service
-
-
-def _drop(service: SqlService) -> None:
-    service.stop()
-    service.database.close()
 
 
 def _exit_with_parent(parent: int) -> None:

@@ -1,14 +1,17 @@
 """The server of temporary databases: isolation, cleanup and the life of its process."""
 
+import mmap
 import os
 import signal
 import subprocess
 import sys
+from pathlib import Path
 from urllib.parse import urlsplit
 
 import psycopg
 import pytest
 
+from exdbsql.session.process_memory import IS_MEASURABLE
 from exdbsql.testing.server import Server
 from waiting import eventually
 
@@ -68,6 +71,18 @@ def test_dropping_ends_a_running_statement_and_closes_the_port(server):
 def test_an_old_url_cannot_reach_a_database_that_has_its_port(server):
     with server.database() as old, server.database() as new:
         assert refuses(urlsplit(new)._replace(path=urlsplit(old).path).geturl())
+
+
+@pytest.mark.skipif(not IS_MEASURABLE, reason="needs /proc")
+def test_dropping_frees_the_rows(server):
+    def resident_mb():
+        return int(Path(f"/proc/{server._process.pid}/statm").read_text().split()[1]) * mmap.PAGESIZE // 2**20
+
+    with server.database() as url, psycopg.connect(url, autocommit=True) as connection:
+        before = resident_mb()
+        connection.execute("CREATE TABLE t AS SELECT repeat('x', 100000) || n AS a FROM generate_series(1, 1000) n")
+        assert resident_mb() > before + 80
+    eventually(lambda: resident_mb() < before + 40)
 
 
 def test_the_next_database_replaces_a_dead_process(server):
