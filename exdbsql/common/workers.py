@@ -10,10 +10,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from queue import Empty, SimpleQueue
 from time import monotonic
+from typing import Final
 
 log = logging.getLogger("exdbsql.workers")
 
 Work = Callable[[], object]
+
+LINGER_S: Final = 1.0
+"""Surplus threads stay for this long after the pool has grown, because a new thread costs more than a short task."""
 
 
 class Workers:
@@ -33,6 +37,7 @@ class Workers:
         self._lock = threading.Lock()
         self._threads: list[threading.Thread] = []
         self._has_ended = False
+        self._grew_at = 0.0
 
     def submit(self, work: Work) -> None:
         """Have a thread do this.
@@ -64,6 +69,7 @@ class Workers:
             thread = threading.Thread(target=self._work, name=f"{self._name}_{len(self._threads)}", daemon=True)
             thread.start()
             self._threads.append(thread)
+            self._grew_at = monotonic()
 
     def _work(self) -> None:
         while (work := self._queue.get()) is not None:
@@ -74,7 +80,8 @@ class Workers:
             del work  # what it holds must not live until the next one comes
             with self._lock:
                 self._unfinished -= 1
-                if len(self._threads) > self._most + len(self._exempt) and not self._has_ended:
+                is_surplus = len(self._threads) > self._most + len(self._exempt)
+                if is_surplus and monotonic() - self._grew_at >= LINGER_S and not self._has_ended:
                     self._threads.remove(threading.current_thread())
                     return
 

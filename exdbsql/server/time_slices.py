@@ -10,6 +10,9 @@ threads would delay a login or a heartbeat by seconds. The rules:
 4. A statement can be far from a yield point. While several are, a chosen one waits `PATIENCE_S` for each of them.
 5. A statement that has paused, or has run for `LONG_S`, no longer counts towards the pool's limit. New requests
    therefore start even if all earlier ones run for ever.
+6. The newest connection also runs until it has computed for `NEW_S`. An administrator thus overtakes a burst of
+   statements that are all still new.
+7. A statement that starts while more than `CROWD` others compete pauses at its first yield point.
 """
 
 import threading
@@ -32,6 +35,8 @@ SLICE_S: Final = 0.01
 AGING_PERIOD: Final = 4
 PATIENCE_S: Final = 0.1
 LONG_S: Final = 0.5
+NEW_S: Final = 1.0
+CROWD: Final = 4
 
 
 @dataclass(slots=True, eq=False)
@@ -49,6 +54,7 @@ class Task:
     """
 
     running: Cancellation
+    connected_at: float = field(default_factory=monotonic)
     thread: int = 0
     began_at: float = 0.0
     ran_at: float = 0.0
@@ -73,8 +79,9 @@ def choose(tasks: list[Task], is_aging: bool, stalled_s: float) -> list[Task]:
         chosen.append(min(tasks, key=lambda task: task.ran_at))
     others = sum(task.is_overdue and not task.is_paused for task in tasks if task not in chosen)
     if others > 1 and stalled_s < others * PATIENCE_S:
-        return [task for task in chosen if not task.is_paused]
-    return chosen
+        chosen = [task for task in chosen if not task.is_paused]
+    newest = max(tasks, key=lambda task: task.connected_at)
+    return [*chosen, newest] if newest.total_s < NEW_S else chosen
 
 
 class TimeSlicer:
@@ -87,6 +94,8 @@ class TimeSlicer:
         self._has_tasks = threading.Event()
         self._has_paused = self._has_ended = False
         self._resumed_at = 0.0
+        self._crowd = 0
+        """The number of statements that competed at the last decision."""
         self._timer = threading.Thread(target=self._tick, name="exdbsql-time-slices", daemon=True)
 
     def start(self) -> None:
@@ -107,6 +116,8 @@ class TimeSlicer:
         task.used_s = 0.0
         self._tasks[thread] = task
         current.on_blocking = partial(self._on_blocking, task)
+        if self._crowd > CROWD:
+            preempted[thread] = partial(self._pause, task)
         if not self._has_tasks.is_set():
             self._has_tasks.set()
         try:
@@ -169,7 +180,7 @@ class TimeSlicer:
             now, tasks = monotonic(), self._tasks.copy().values()
             competing = [task for task in tasks if task.is_preemptible and not self._has_ended]
             waiting = set(competing).difference(competing and choose(competing, is_aging, now - self._resumed_at))
-            self._has_paused = bool(waiting)
+            self._has_paused, self._crowd = bool(waiting), len(competing)
             for task in tasks:
                 if task not in waiting:
                     preempted.pop(task.thread, None)

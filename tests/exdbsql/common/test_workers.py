@@ -161,7 +161,8 @@ def test_what_was_not_begun_can_be_forgotten() -> None:
     assert not late.is_set()
 
 
-def test_blocked_tasks_do_not_starve_the_task_that_releases_them():
+def test_blocked_tasks_do_not_starve_the_task_that_releases_them(monkeypatch):
+    monkeypatch.setattr("exdbsql.common.workers.LINGER_S", 0)
     workers = Workers(1, "blocked")
     released, outcomes = threading.Event(), []
 

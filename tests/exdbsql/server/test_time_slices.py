@@ -142,17 +142,28 @@ def test_statements_have_yield_points(database, monkeypatch, sql):
 
 
 def tasks(*fields):
-    return [Task(Cancellation(), is_paused=True, used_s=used, total_s=total, ran_at=at) for used, total, at in fields]
+    """Paused tasks. The first has the newest connection."""
+    return [
+        Task(Cancellation(), -number, is_paused=True, used_s=used, total_s=total, ran_at=at)
+        for number, (used, total, at) in enumerate(fields)
+    ]
 
 
-def test_the_shortest_statement_and_the_newest_connection_go_first():
+def test_the_shortest_statement_and_the_lightest_connection_go_first():
     oldest, _, short, new = every = tasks((9, 9, 1), (5, 5, 2), (0.001, 20, 3), (0.2, 0.2, 4))
     assert choose(every, False, 0) == [short, new]
     assert choose(every, True, 0) == [short, new, oldest]
 
 
+def test_the_newest_connection_overtakes_a_burst_until_it_has_computed_for_long():
+    newest, unstarted, _ = every = tasks((0.1, 0.1, 0), (0, 0, 0), (0, 0, 0))
+    assert set(choose(every, False, 0)) == {newest, unstarted}
+    newest.total_s = time_slices.NEW_S
+    assert set(choose(every, False, 0)) == {unstarted}
+
+
 def test_statements_that_have_not_paused_delay_the_next_one_for_a_limited_time():
-    new, *overdue = every = tasks((0, 0, 0), (1, 1, 1), (1, 1, 1))
+    *overdue, new = every = tasks((2, 2, 1), (2, 2, 1), (0, 0, 0))
     for task in overdue:
         task.is_paused, task.is_overdue = False, True
     assert not choose(every, False, PATIENCE_S)
