@@ -4,6 +4,8 @@ pytest loads this module in every run. It therefore imports the rest of the pack
 sets the option.
 """
 
+from __future__ import annotations  # pytest before version 7 lacks some of the classes
+
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
@@ -33,8 +35,11 @@ def _exempt_from_rewriting(pluginmanager: pytest.PytestPluginManager) -> None:
 def pytest_sessionstart(session: pytest.Session) -> None:
     """Redirect Django's databases before collection, where conditions such as ``connection.vendor`` are evaluated."""
     config = session.config
-    if not config.getini("exdbsql_django"):
-        return
+    try:
+        if not config.getini("exdbsql_django"):
+            return
+    except ValueError as error:
+        raise pytest.UsageError(f"exdbsql_django must be true or false: {error}") from None
     _require_django(config)
     if config.pluginmanager.has_plugin("dsession"):  # the controller of pytest-xdist runs no tests
         return
@@ -59,7 +64,7 @@ def _require_django(config: pytest.Config) -> None:
 
 
 @pytest.fixture(scope="session")
-def exdbsql_server() -> Iterator["Server"]:
+def exdbsql_server() -> Iterator[Server]:
     """The server process of this session. ``with exdbsql_server.database() as url`` opens an empty database."""
     from exdbsql.testing.server import Server
 
@@ -69,14 +74,14 @@ def exdbsql_server() -> Iterator["Server"]:
 
 
 @pytest.fixture
-def exdbsql_url(exdbsql_server: "Server") -> Iterator[str]:
+def exdbsql_url(exdbsql_server: Server) -> Iterator[str]:
     """The postgresql:// URL of an empty in-memory database that only this test uses."""
     with exdbsql_server.database() as url:
         yield url
 
 
 @pytest.fixture
-def exdbsql_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator["LocalCluster"]:
+def exdbsql_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalCluster]:
     """Three running nodes with an empty durable database. The test may kill and start them."""
     from exdbsql.daemon.local_cluster import LocalCluster
 
