@@ -26,7 +26,7 @@ from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
 from exdbsql.engine.query.codegen.changes import assigned_columns
-from exdbsql.engine.query.codegen.function import compile_statement
+from exdbsql.engine.query.codegen.function import compile_statement, compile_stream
 from exdbsql.engine.query.codegen.inline_binding import Signature
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
 from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath, compile_write
@@ -49,6 +49,7 @@ from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bin
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.short_statements import is_index_read, is_short, sequence_demand
+from exdbsql.engine.query.streaming import may_stream
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.base.stored_names import without_prefixes
@@ -104,6 +105,7 @@ class PreparedStatement:
         generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
         prepare_typed: plans a text with given parameter types, for a dictionary under which this plan is valid.
         read: the fast path of a small query.
+        stream: the streaming form of a query, which returns an iterator.
         short: generates the short form of a change with the given steps, if it has one.
         table_locks: the weak locks that it takes.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
@@ -130,6 +132,7 @@ class PreparedStatement:
     literal_types: tuple[SqlType | None, ...] = field(repr=False)
     call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
+    stream: Lazy[Run] = field(repr=False, default_factory=Lazy)
     short: Callable[[int], WriteFastPath | None] = field(repr=False, default=lambda steps: None)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
@@ -349,10 +352,14 @@ class _Plans:
         if_valid = partial(planner.while_valid, dependencies)
         function = compile_statement(bound, database)
         count = len(lifted.literals)
-        call = function.call
+        call, stores = function.call, list(map(database.table, context.tables))
+        stream: Callable[[], Run | None] = partial(_stream, bound, database)
         if depends_on_sizes(bound):
-            again = partial(if_valid, partial(_Plans(database, planner)._function, sql, lifted, types))
-            call = ReplanningFunction(call, map(database.table, context.tables), partial(deeply, again))
+            plans = _Plans(database, planner)
+            again = partial(if_valid, partial(plans._function, sql, lifted, types))
+            call = ReplanningFunction(call, stores, partial(deeply, again))
+            stream_again = partial(if_valid, partial(plans._stream_function, sql, lifted, types))
+            stream = partial(call.sibling, stream, partial(deeply, stream_again))
 
         def fast_path(compiled: Callable[..., T | None], *arguments: Any) -> Lazy[T]:
             return Lazy(partial(if_valid, partial(compiled, *arguments)))
@@ -379,6 +386,7 @@ class _Plans:
             literal_types=tuple(slot.type for slot in context.slots[:count]),
             call=with_row_locks(call) if locked_tables(context) else call,
             read=fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, database),
+            stream=fast_path(stream),
             short=cache(
                 lambda steps: fast_path(compile_write, bound, signature, database, planner.catalog, steps).get()
             ),
@@ -429,6 +437,10 @@ class _Plans:
         """The statement's function, planned for the present sizes of its tables."""
         return compile_statement(self._bound(sql, lifted, types)[2], self.database).call
 
+    def _stream_function(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> Run | None:
+        """The same for the streaming form."""
+        return _stream(self._bound(sql, lifted, types)[2], self.database)
+
     def _explain(self, sql: str, options: ExplainOptions, types: ParameterTypes) -> Bound:
         analyze = options.analyze
         text = " " * options.start + sql[options.start :]
@@ -464,6 +476,10 @@ class _Plans:
             table_locks=inner.statement.table_locks,
         )
         return Bound(statement, inner.literals, sql, inner.dictionary)
+
+
+def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
+    return compile_stream(bound, database) if may_stream(bound, database.dictionary) else None
 
 
 def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | None:

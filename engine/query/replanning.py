@@ -36,13 +36,21 @@ def depends_on_sizes(bound: BoundStatement) -> bool:
 class ReplanningFunction:
     """A statement's function that calls `compile_again` when table sizes no longer match its plan."""
 
-    __slots__ = ("_bounds", "_compile_again", "_run", "_stores")
+    __slots__ = ("_bounds", "_compile_again", "_first_bounds", "_run", "_stores")
 
     def __init__(self, run: Run, stores: Iterable[TableStore], compile_again: Callable[[], Run | None]) -> None:
         self._run = run
         self._stores = tuple(stores)
         self._compile_again = compile_again
-        self._bounds = self._measured()
+        self._bounds = self._first_bounds = self._measured()
+
+    def sibling(self, compile_first: Callable[[], Run | None], compile_again: Callable[[], Run | None]) -> Run | None:
+        """Another form of the statement, if it has that form. `compile_first` compiles it from the first plan."""
+        if (run := compile_first()) is None:
+            return None
+        other = ReplanningFunction(run, self._stores, compile_again)
+        other._bounds = self._first_bounds
+        return other
 
     def _measured(self) -> list[tuple[Any, int, int]]:
         """Each table's rows, and between which counts the plan serves."""

@@ -153,6 +153,7 @@ class CommandSession(Protocol):
     prepared: dict[str, Prepare]
     copying: CopyIn | None
     may_use_files: bool
+    history_bytes: int | None
 
     @property
     def block(self) -> CommandBlock:

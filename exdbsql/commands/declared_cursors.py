@@ -1,7 +1,10 @@
 """SQL cursors: DECLARE, FETCH, MOVE and CLOSE.
 
-DECLARE runs the query and stores its rows. Every cursor is therefore insensitive, and scrollable unless declared NO
-SCROLL. A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
+DECLARE starts the query. If the session streams its results, FETCH computes the rows of a large result. A SCROLL cursor
+stores all rows at once. A cursor with neither SCROLL nor NO SCROLL can move backward while it has the rows that it has
+passed. Every cursor is insensitive.
+
+A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
 WHERE CURRENT OF is not supported.
 """
 
@@ -12,7 +15,8 @@ from time import time
 from typing import Final
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.common.result import Answer, Parameters, Row, Shape
+from exdbsql.commands.result_rows import ResultRows
+from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.statements import first_keywords
@@ -24,11 +28,11 @@ ALL: Final = 2**62
 
 @dataclass(frozen=True, slots=True)
 class Declare:
-    """DECLARE name CURSOR FOR query. `text` is the whole statement."""
+    """DECLARE name CURSOR FOR query. `text` is the whole statement. `scroll` is None without that option."""
 
     name: str
     query: str
-    backward: bool
+    scroll: bool | None
     hold: bool
     is_binary: bool
     text: str
@@ -72,7 +76,7 @@ class OpenCursor:
 
     text: str
     shape: Shape
-    rows: list[Row] = field(default_factory=list)
+    rows: ResultRows = field(default_factory=lambda: ResultRows([]))
     backward: bool = False
     hold: bool = False
     held: bool = False
@@ -80,7 +84,7 @@ class OpenCursor:
     position: int = 0
     opened_at: float = field(default_factory=time)
 
-    def all_rows(self, session: CommandSession) -> list[Row]:
+    def result(self, session: CommandSession) -> ResultRows:
         """The result of the query."""
         return self.rows
 
@@ -111,7 +115,8 @@ def read_declare(reader: TokenReader) -> Declare:
     while reader.peek() is not None:
         reader.take()
     query = reader.slice(start, reader.previous_end())
-    return Declare(name, query, "no scroll" not in options, hold, "binary" in options, reader.text)
+    scroll = "scroll" in options if options & {"scroll", "no scroll"} else None
+    return Declare(name, query, scroll, hold, "binary" in options, reader.text)
 
 
 def read_fetch(reader: TokenReader) -> Fetch:
@@ -201,9 +206,13 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         session.plan_query(statement.query, statement.parameters)
     elif session.plan(statement.query, statement.parameters).writes and statement.hold:
         raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
-    shape, rows, _, _ = session.run(statement.query, statement.parameters)
+    shape, first, _, more = session.run(statement.query, statement.parameters)
+    backward = statement.scroll is not False
+    rows = ResultRows(first or [], more, session.history_bytes if backward else 0)
+    if statement.scroll and more is not None:
+        session.run_cancellable(rows.load, ALL, ALL)
     block.cursors[statement.name] = OpenCursor(
-        statement.text, shape, rows or [], statement.backward, statement.hold, block.autocommitting, statement.is_binary
+        statement.text, shape, rows, backward, statement.hold, block.autocommitting, statement.is_binary
     )
     return Shape("DECLARE CURSOR"), None, 0, None
 
@@ -218,16 +227,21 @@ def _known(cursors: dict[str, OpenCursor], name: str) -> OpenCursor:
 
 
 def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Answer:
-    result = cursor.all_rows(session)
+    result = cursor.result(session)
     if not cursor.backward and _goes_back(statement, cursor.position, len(result)):
         raise OperationalError(
             "cursor can only scan forward",
             sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
             hint="Declare it with SCROLL option to enable backward scan.",
         )
-    rows, cursor.position = _move(result, cursor.position, statement)
+    if result.more is not None:
+        session.run_cancellable(result.load, *_needed(statement, cursor.position))
+    passed, position = _move(len(result), cursor.position, statement)
     if not statement.rows:
-        return Shape("MOVE"), None, len(rows), None
+        cursor.position = position
+        return Shape("MOVE"), None, len(passed), None
+    start = result.offset(min(passed[0], passed[-1])) if passed else 0
+    rows, cursor.position = result.kept[start : start + len(passed)][:: passed.step], position
     return Shape("FETCH", cursor.shape.columns), rows, len(rows), None
 
 
@@ -243,18 +257,28 @@ def _goes_back(statement: Fetch, at: int, total: int) -> bool:
     return statement.how == "backward" or count < 0
 
 
-def _move(rows: list[Row], at: int, statement: Fetch) -> tuple[list[Row], int]:
-    """The rows on the way from position `at`, and the new position."""
-    total, count = len(rows), statement.count
+def _needed(statement: Fetch, at: int) -> tuple[int, int]:
+    """The position up to which the statement needs the result, and how many rows it needs before that position."""
+    count = statement.count
     if statement.how == "absolute":
-        return _go_to(rows, count if count >= 0 else total + 1 + count)
+        return (count, 1) if count >= 0 else (ALL, -count)
+    if statement.how == "backward":
+        return at, 1
+    return at + count, count if statement.how == "forward" and statement.rows and count else 1
+
+
+def _move(total: int, at: int, statement: Fetch) -> tuple[range, int]:
+    """The indexes of the rows on the way from position `at`, and the new position."""
+    count = statement.count
+    if statement.how == "absolute":
+        return _go_to(total, count if count >= 0 else total + 1 + count)
     if statement.how == "relative" or count == 0:
-        return _go_to(rows, at + count)
+        return _go_to(total, at + count)
     if statement.how == "forward":
-        return rows[at : at + count], min(at + count, total + 1)
-    return rows[max(at - 1 - count, 0) : max(at - 1, 0)][::-1], max(at - count, 0)
+        return range(total)[at : at + count], min(at + count, total + 1)
+    return range(total)[max(at - 1 - count, 0) : max(at - 1, 0)][::-1], max(at - count, 0)
 
 
-def _go_to(rows: list[Row], position: int) -> tuple[list[Row], int]:
-    at = min(max(position, 0), len(rows) + 1)
-    return rows[at - 1 : at] if at else [], at
+def _go_to(total: int, position: int) -> tuple[range, int]:
+    at = min(max(position, 0), total + 1)
+    return range(total)[max(at - 1, 0) : at], at

@@ -59,6 +59,11 @@ class Usage:
         self.seconds += seconds
         self.squares += seconds * each
 
+    def add_rest(self, rows: int, seconds: float) -> None:
+        """Add a further batch of a call's result."""
+        self.rows += rows
+        self.seconds += seconds
+
     def set_credit(self, calls: int, seconds: float = 0.0) -> None:
         """Replace the remaining credit by `calls` calls of this duration."""
         self._granted += calls - self.credit

@@ -3,6 +3,7 @@
 A request is a queue of messages with at most one Query or Execute. A message that needs several steps puts internal
 messages at the front of the queue. A Query thus becomes its statements and a Sync, so both sub-protocols share their
 error handling. `reply` returns early when it has a chunk of output, and the connection submits the rest again.
+A large result is computed at the same pace (:mod:`exdbsql.session.streams`).
 
 The statements before a Sync form an implicit transaction. A single statement runs in autocommit mode, which is faster.
 """
@@ -10,14 +11,17 @@ The statements before a Sync form an implicit transaction. A single statement ru
 from collections import deque
 from collections.abc import Callable, Iterator
 from functools import lru_cache
+from time import perf_counter
 from typing import Any, Final
 
 from exdbsql.commands.control import parse_control
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.declared_cursors import ALL
 from exdbsql.commands.definition_use import uses_definitions
 from exdbsql.commands.resolution import resolved_statement
+from exdbsql.commands.result_rows import ResultRows
 from exdbsql.common.binary_values import decode_text
 from exdbsql.common.interface import DISCONNECTED, IDLE
 from exdbsql.common.result import Answer, Shape
@@ -56,7 +60,7 @@ from exdbsql.session.session import Session
 
 Request = deque[Message]
 
-_RUN, _SEND_ROWS, _SEND_RECORDS, _CANCEL, _OPEN_BLOCK, _CATCH_UP = range(6)
+_RUN, _SEND_ROWS, _SEND_BATCH, _SEND_RECORDS, _CANCEL, _OPEN_BLOCK, _CATCH_UP = range(7)
 _SYNC: Final = (SYNC,)
 _RUNS_STATEMENT: Final = frozenset({EXECUTE, _RUN})
 _CACHED: Final = 128
@@ -93,6 +97,7 @@ class MessageHandler:
         self._copy_in: CopyIn | None = None
         self._after_copy: list[Message] = []
         session.activity.statement_views.unnamed_portal = self._unnamed_portal_text
+        session.streams.is_enabled = True
 
     def greeting(self, cancel_key: bytes) -> bytes:
         """The messages that follow a successful login."""
@@ -235,7 +240,11 @@ class MessageHandler:
     def cancel_rest(self, request: Request) -> None:
         """Stop the output of a request that `reply` has not finished, unless that would hide a commit."""
         kind, *fields = request[0]
-        if kind == _RUN or (kind == _SEND_ROWS and fields[0].statement.word == "SELECT"):
+        if (
+            kind == _RUN
+            or self.session.streams.is_sending
+            or (kind == _SEND_ROWS and fields[0].statement.word == "SELECT")
+        ):
             request.appendleft((_CANCEL,))
 
     def close(self) -> None:
@@ -253,6 +262,7 @@ class MessageHandler:
         session, error = self.session, _as_error(problem)
         if self._copy_in is not None:
             self._end_copy(self._copy_in).abort(error.message)
+        session.streams.end_sending(session.last_query)
         self._follow_encoding()  # the error has the encoding from before the rollback
         session.block.fail()
         if self._is_implicit:
@@ -363,7 +373,11 @@ class MessageHandler:
                 f'portal "{decode_text(name, self.encoding)}" cannot be run',
                 sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
             )
-        self._send_rows((_SEND_ROWS, portal, portal.position, limit))
+        if portal.rows is None:
+            self._send_rows((_SEND_ROWS, portal, portal.position, limit))
+        else:
+            self.session.timer.started, self.session.pipeline.last_query = perf_counter(), portal.statement.text
+            self._begin_batches(portal, limit)
 
     def _close(self, message: Message) -> None:
         _, is_portal, name = message
@@ -458,7 +472,7 @@ class MessageHandler:
             self._is_implicit = session.block.begin_if_idle()
         if session.block.cursors:
             for waiting in waiting_queries(session.block.cursors, portal):
-                waiting.all_rows(session)
+                waiting.result(session)
         try:
             if statement.word == "COPY" and self._start_copy(statement.text, is_simple=is_simple):
                 return
@@ -474,7 +488,7 @@ class MessageHandler:
         except Error as error:
             statement.locate(error)
             raise
-        shape, rows, count, _ = portal.answer = answer
+        shape, rows, count, more = portal.answer = answer
         if session.settings.values is not self._encoding_settings:
             self._follow_encoding()
         if rows is None:
@@ -494,7 +508,11 @@ class MessageHandler:
             _check_same_types(plan.shape, shape)
         if session.notices:
             self._send_notices()
-        self._send_rows((_SEND_ROWS, portal, 0, limit))
+        if more is None:
+            self._send_rows((_SEND_ROWS, portal, 0, limit))
+        else:
+            portal.rows = ResultRows(rows, more)
+            self._begin_batches(portal, limit)
 
     def _run_in_implicit_block(self, portal: Portal, *, is_simple: bool) -> Answer:
         """BEGIN makes the block explicit, and COMMIT and ROLLBACK end it."""
@@ -517,7 +535,7 @@ class MessageHandler:
     def _row_format(self, shape: Shape, formats: bytes) -> RowFormat:
         found = self._row_formats.get((shape, formats))
         if found is None:
-            found = RowFormat(shape.columns or (), formats, self.encoding)
+            found = RowFormat(shape.columns or (), formats, self.encoding, self.session.check_room)
             _remember(self._row_formats, (shape, formats), found)
         return found
 
@@ -537,6 +555,29 @@ class MessageHandler:
         if portal.cursor is not None:
             portal.cursor.position = end if is_suspended else end + 1
         self._out += backend.PORTAL_SUSPENDED if is_suspended else _completion(shape, count - first)
+
+    def _begin_batches(self, portal: Portal, limit: int) -> None:
+        if portal.rows is not None and portal.rows.more is not None:
+            self.session.streams.begin_sending()
+        self._send_batch((_SEND_BATCH, portal, portal.position, portal.position + limit if limit > 0 else ALL))
+
+    def _send_batch(self, message: Message) -> None:
+        """Like `_send_rows`, but it computes the next rows when all earlier ones have been sent."""
+        _, portal, first, end = message
+        session, shape, rows, at = self.session, portal.answer[0], portal.rows, portal.position
+        session.streams.check_sending()
+        rows.load(min(at + 1, end), 1)
+        if at < (stop := min(end, len(rows))):
+            write = self._row_format(shape, portal.formats).write
+            portal.position = rows.start + session.date_style.run(
+                write, self._out, rows.kept, rows.offset(at), rows.offset(stop)
+            )
+            self._request.appendleft(message)
+            return
+        session.streams.end_sending(portal.statement.text)
+        if portal.cursor is not None:
+            portal.cursor.position = at if at == end else at + 1
+        self._out += backend.PORTAL_SUSPENDED if at == end else _completion(shape, at - first)
 
     def _send_notices(self, sqlstate: str = "") -> None:
         """Send the waiting notices, or only those with a SQLSTATE."""
@@ -587,19 +628,23 @@ class MessageHandler:
         else:
             outgoing = session.date_style.run(CopyOut, session, copy)
             width = len(outgoing.columns)
-            self._request.appendleft((_SEND_RECORDS, outgoing.records(), outgoing.finish()))
+            if outgoing.is_streamed:
+                session.streams.begin_sending()
+            self._request.appendleft((_SEND_RECORDS, outgoing.records(), outgoing))
         self._out += backend.copy_response(width, is_from=copy.is_from, is_binary=copy.options.is_binary)
         return True
 
     def _send_records(self, message: Message) -> None:
         records: Iterator[bytes] = message[1]
+        self.session.streams.check_sending()
         for record in records:
             self._out += backend.message(b"d", record)
             if len(self._out) >= CHUNK_BYTES:
                 self._request.appendleft(message)
                 return
+        self.session.streams.end_sending(self.session.last_query)
         self._out += backend.COPY_DONE
-        self._complete_copy(message[2])
+        self._complete_copy(message[2].finish())
 
     def _copy_message(self, message: Message) -> None:
         """After an error, the client's remaining COPY messages are dropped."""
@@ -652,6 +697,7 @@ _STEPS: Final[dict[int, Callable[[MessageHandler, Message], None]]] = {
     _OPEN_BLOCK: MessageHandler._open_block,
     _RUN: MessageHandler._run,
     _SEND_ROWS: MessageHandler._send_rows,
+    _SEND_BATCH: MessageHandler._send_batch,
     _SEND_RECORDS: MessageHandler._send_records,
 }
 

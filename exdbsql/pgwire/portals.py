@@ -11,7 +11,8 @@ from typing import Any, Final
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.control import parse_control
 from exdbsql.commands.declared_cursors import Fetch, OpenCursor
-from exdbsql.common.result import Answer, Row
+from exdbsql.commands.result_rows import ResultRows
+from exdbsql.common.result import Answer
 from exdbsql.pgwire.statements import Statement
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
@@ -37,10 +38,11 @@ _CHANGES_NO_ROWS: Final = frozenset(
 
 @dataclass(slots=True)
 class Portal:
-    """A statement with its parameters. The first Execute computes the whole answer.
+    """A statement with its parameters. The first Execute runs it.
 
     Attributes:
         formats: the packed result formats of Bind.
+        rows: the result of a cursor, or one that arrives in batches. Other results are only in `answer`.
         position: the number of rows that have been sent.
         cursor: the entry of a named portal, which keeps its position between two Executes.
     """
@@ -50,6 +52,7 @@ class Portal:
     formats: bytes = b""
     is_small: bool = True
     answer: Answer | None = None
+    rows: ResultRows | None = None
     position: int = 0
     cursor: OpenCursor | None = None
 
@@ -60,7 +63,7 @@ class BoundCursor(OpenCursor):
 
     portal: Portal = field(kw_only=True)
 
-    def all_rows(self, session: CommandSession) -> list[Row]:
+    def result(self, session: CommandSession) -> ResultRows:
         """Run the statement, unless Execute or FETCH has already run it."""
         portal = self.portal
         if self.shape.columns is None:
@@ -69,8 +72,10 @@ class BoundCursor(OpenCursor):
             )
         if portal.answer is None:
             portal.answer = session.run(portal.statement.text, portal.values)
-        self.shape = portal.answer[0]
-        return portal.answer[1] or []
+        self.shape, first, _, more = portal.answer
+        if portal.rows is None:
+            portal.rows = ResultRows(first or [], more)
+        return portal.rows
 
 
 def waiting_queries(cursors: Mapping[str, OpenCursor], starting: Portal) -> list[BoundCursor]:
@@ -96,8 +101,10 @@ def portal_of(cursor: OpenCursor) -> Portal:
     if isinstance(cursor, BoundCursor):
         portal = cursor.portal
     else:
-        portal = Portal(Statement(cursor.text, 0, "SELECT"), answer=(cursor.shape, cursor.rows, len(cursor.rows), None))
-    if portal.answer is not None:
+        portal = Portal(Statement(cursor.text, 0, "SELECT"), answer=(cursor.shape, [], -1, None), rows=cursor.rows)
+    if portal.rows is not None:
+        portal.position = min(cursor.position, len(portal.rows))
+    elif portal.answer is not None:
         portal.position = min(cursor.position, len(portal.answer[1] or ()))
     portal.cursor = cursor
     return portal

@@ -18,6 +18,9 @@ from exdbsql.schema.types.value_size import rows_fit
 CHUNK_BYTES: Final = 256 * 1024
 """The output that is produced before the client has to read."""
 
+_COPIES: Final = 3
+"""A row is in memory so many times on its way to the socket."""
+
 _FEW_ROWS: Final = 12
 _BATCH_ROWS: Final = 1000
 _BATCH_BYTES: Final = 4 * CHUNK_BYTES
@@ -32,12 +35,16 @@ class RowFormat:
 
     Args:
         formats: the packed format codes of Bind.
+        check_room: raises an error if the node cannot spare so many bytes.
 
     Attributes:
         description: the RowDescription message.
     """
 
-    def __init__(self, columns: Sequence[ColumnInfo], formats: bytes, encoding: str) -> None:
+    def __init__(
+        self, columns: Sequence[ColumnInfo], formats: bytes, encoding: str, check_room: Callable[[int], None]
+    ) -> None:
+        self._check_room = check_room
         self._encoders: list[Callable[[Any], bytes]] = []
         self._text_types: list[SqlType | None] = []
         fields = [INT16.pack(len(columns))]
@@ -70,7 +77,9 @@ class RowFormat:
                     body += NULL
                 else:
                     data = encode(value)
-                    body += length(len(data))
+                    if (size := len(data)) > CHUNK_BYTES:
+                        self._check_room(_COPIES * (len(body) + size))
+                    body += length(size)
                     body += data
             out += header(b"D", len(body) + 6, count)
             out += body

@@ -16,6 +16,9 @@ log = logging.getLogger("exdbsql.service")
 SMALL_BYTES: Final = 2**20
 """What a statement or a transaction may still take while memory is scarce."""
 
+HISTORY_BYTES: Final = 64 * 2**20
+"""A cursor without SCROLL can move backward until its result exceeds this size."""
+
 _SCARCE: Final = 0.85
 _EXHAUSTED: Final = 0.95
 _RELEASE_PAUSE_S: Final = 1.0
@@ -40,13 +43,20 @@ class MemoryBudget:
         self.scarce_bytes = int(total_bytes * _SCARCE)
         self._engine, self._total_bytes = engine, total_bytes
         self._release_at = self._warn_at = 0.0
+        self._wants_release = False
+
+    def release_soon(self) -> None:
+        """Return the memory of a failing statement to the system, once the statement has freed it."""
+        if not self._wants_release:
+            self._wants_release, self._release_at = True, monotonic() + _RELEASE_PAUSE_S
 
     def enforce(self) -> int:
         """Restrict the engine's writes according to the size of the process, and return that size."""
         engine, resident, now = self._engine, resident_bytes(), monotonic()
-        if resident > self.scarce_bytes and now >= self._release_at:
-            self._release_at = now + _RELEASE_PAUSE_S
-            engine.forget_scans()
+        if (resident > self.scarce_bytes or self._wants_release) and now >= self._release_at:
+            self._wants_release, self._release_at = False, now + _RELEASE_PAUSE_S
+            if resident > self.scarce_bytes:
+                engine.forget_scans()
             release_free_memory()
             resident = resident_bytes()
         if resident <= self.scarce_bytes:

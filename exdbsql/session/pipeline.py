@@ -34,6 +34,7 @@ from exdbsql.session.coordination import SessionCoordination
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.read_committed import Call, follow, kept_rows, log_read, run_logged
 from exdbsql.session.statement_timer import StatementTimer
+from exdbsql.session.streams import RowStream, Streams
 from exdbsql.session.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities
 
@@ -43,6 +44,7 @@ class Pipeline:
 
     Attributes:
         last_query: the text of the current or last statement.
+        streams: the queries whose results are computed in batches.
     """
 
     def __init__(
@@ -57,6 +59,7 @@ class Pipeline:
         utilities: Utilities,
     ) -> None:
         self.last_query = ""
+        self.streams = Streams(guard, timer)
         self._block, self._locks, self._guard, self._running, self._timer = block, locks, guard, guard.running, timer
         self._consistency, self._plans, self._committer, self._utilities = consistency, plans, committer, utilities
         self._database, self._engine, self._controls = locks.database, locks.database.engine, utilities.controls
@@ -216,12 +219,12 @@ class Pipeline:
                 break
             except DefinitionsChanged:
                 planned = None
-        usage = planned.usage
+        usage, count = planned.usage, answer[2] if answer[3] is None else len(answer[1] or ())
         if usage.credit <= timer.untimed_above or perf_counter() - started > FAST_S:
-            timer.finish(planned, sql, started, answer[2])
+            timer.finish(planned, sql, started, count)
         else:
             usage.credit -= 1
-            usage.rows += answer[2] - 1
+            usage.rows += count - 1
         return answer
 
     def _run_guarded(self, sql: str, planned: PlannedStatement, parameters: Parameters, has_begun: bool) -> Answer:
@@ -234,7 +237,10 @@ class Pipeline:
             try:
                 call = guard.in_callers_context if functions.functions or functions.aggregates else guard.in_own_context
                 planned, values = self._bind(call, planned, parameters)
-                outcome = self._execute(planned, planned.run, values, call, has_begun)
+                run = planned.run
+                if planned.gives_rows and self.streams.is_enabled and planned.has_stream:
+                    run = partial(self.streams.start, planned)
+                outcome = self._execute(planned, run, values, call, has_begun)
             finally:
                 running.thread = BUSY
                 if running.requested:
@@ -252,9 +258,12 @@ class Pipeline:
             running.thread = running.at_rest
             if self._block.given_values.former:  # left by an attempt that gave up
                 self._block.given_values.former = {}
-        return (
-            (planned.shape, outcome, len(outcome), None) if planned.gives_rows else (planned.shape, None, outcome, None)
-        )
+        if not planned.gives_rows:
+            return planned.shape, None, outcome, None
+        if type(outcome) is RowStream:
+            first, outcome.first = outcome.first, []
+            return planned.shape, first, -1, outcome.next_batch
+        return planned.shape, outcome, len(outcome), None
 
     def _bind(
         self, call: Callable[..., Any], planned: PlannedStatement, parameters: Parameters
@@ -283,7 +292,7 @@ class Pipeline:
         """
         block, locks = self._block, self._locks
         if locks.ordered is not None:
-            rows = None if call is planned.run else len(values)
+            rows = None if call is planned.run or not planned.writes else len(values)
             in_context = partial(locks.ordered.run, block.given_values, planned, rows, in_context)
         for attempt in itertools.count(1):
             if block.modes.checks_statements and (attempt > 1 or not has_begun):

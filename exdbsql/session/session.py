@@ -40,6 +40,7 @@ from exdbsql.session.consistency import Consistency
 from exdbsql.session.coordination import SessionCoordination
 from exdbsql.session.databases import check_database_statement, chosen_database
 from exdbsql.session.forecast import Forecast
+from exdbsql.session.memory_budget import HISTORY_BYTES
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.plans import SessionPlans
@@ -59,6 +60,7 @@ class Session:
         notices: those that the client has not received yet.
         prepared: statements that PREPARE has given a name.
         copying: the COPY FROM that is under way.
+        history_bytes: the size up to which a cursor without SCROLL keeps the rows that it has passed, or None for any.
         may_use_files: whether COPY may read and write files of this process's machine.
     """
 
@@ -84,6 +86,8 @@ class Session:
         committer = Committer(self.settings, block, locks, guard, timer, self.consistency)
         utilities = Utilities(self, database, block, guard, timer, committer)
         pipeline = self.pipeline = Pipeline(block, locks, guard, timer, self.consistency, plans, committer, utilities)
+        self.streams = pipeline.streams
+        self.history_bytes: int | None = None
         self.forecast = Forecast(database, block, plans, self.consistency)
         self.activity = Activity(self, database.sessions)
         self.notifications = locks.notifications
@@ -104,6 +108,7 @@ class Session:
         self.require_superuser, self.require_privilege = plans.require_superuser, plans.require_privilege
         self.require_create, self.check_roles = plans.require_create, plans.authorization.access
         self.check_preparable, self.known_plan, self.redact = plans.check_preparable, plans.known_plan, plans.redact
+        self.check_room = database.watch.check_room
         self.mark_provisional, self.is_logged = plans.mark_provisional, self.forecast.is_logged
         if database.engine.memory_limit is not None:
             self.limit_statements()
@@ -197,7 +202,7 @@ class Session:
     @property
     def is_running(self) -> bool:
         """Whether a statement is in progress."""
-        return bool(self._running.thread)
+        return bool(self._running.thread) or self.streams.is_sending
 
     @property
     def target_description(self) -> tuple[str, int | None]:
@@ -233,6 +238,7 @@ class Session:
         copying = self.copying
         if copying is not None:
             copying.cancel()
+        self.streams.cancel()
         self._cluster.cancel()
         self.block.locks.cancel()
         self._running.cancel()
@@ -271,6 +277,7 @@ class Session:
 
     def _close(self) -> None:
         self.block.rollback()
+        self.streams.close()
         self.block.locks.close()
         self.block.temporary.forget()
         self._running.end()
@@ -382,6 +389,8 @@ class Session:
         memory_bytes = memory_kb * 1024 or self._database.watch.default_work_memory(self.engine.memory_limit)
         limits = Limits(timeout_ms / 1000 if timeout_ms else None, memory_bytes)
         self._database.watch.set(self._running, limits)
+        self.streams.timeout_s = limits.timeout_s
+        self.history_bytes = memory_bytes if self._database.watch.budget is None else HISTORY_BYTES
 
     def notice(self, text: str, level: str = "") -> None:
         """Add a notice to the next result. `client_min_messages` filters by `level`, or else by the text's prefix."""

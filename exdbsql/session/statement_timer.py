@@ -139,6 +139,12 @@ class StatementTimer:
             self._add_slow(sql, seconds)
         return seconds
 
+    def end_stream(self, sql: str) -> None:
+        """Like `end`, after the last batch of a result, unless the first batch has been logged already."""
+        if self.started and self.ended - self.started < self._slow_s:
+            self.end(sql)
+        self.ended = perf_counter()
+
     def _usage_of_plan(self, planned: PlannedStatement, sql: str) -> Usage:
         usage = planned.shared_usage[0]
         if usage.is_removed:

@@ -23,7 +23,7 @@ from exdbsql.common.cancellation import Cancellation, StatementCancelled
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.size_limits import MEMORY_CHECKS
-from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 from exdbsql.session.memory_budget import SMALL_BYTES, MemoryBudget
 from exdbsql.session.process_memory import IS_MEASURABLE, page_faults, resident_bytes
@@ -147,6 +147,11 @@ class Watchdog:
                 if size > SMALL_BYTES and self._is_scarce(resident_bytes() + size):
                     raise NodeOutOfMemory
 
+    def check_room(self, size: int) -> None:
+        """Raise 53200 if the node cannot spare so many bytes for work outside a statement."""
+        if size > SMALL_BYTES and self.budget is not None and self._is_scarce(resident_bytes() + size):
+            raise OperationalError(NodeOutOfMemory.message, sqlstate=OUT_OF_MEMORY)
+
     def _is_scarce(self, resident: int) -> bool:
         return self.budget is not None and resident > self.budget.scarce_bytes
 
@@ -204,6 +209,8 @@ class Watchdog:
                 running.cancel(StatementTooLarge, seen[running].number)
             elif is_scarce and size > SMALL_BYTES:
                 running.cancel(NodeOutOfMemory, seen[running].number)
+        if self.budget is not None:
+            self.budget.release_soon()
 
 
 def _first_seen(number: int, now: float, resident: int) -> _Seen:

@@ -40,8 +40,25 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     else:
         assert bound.query is not None
         result = rows.rows(bound.query, module.root)
+    return _compiled(module, result, has_changes=bool(bound.changes))
+
+
+def compile_stream(bound: BoundStatement, database: Catalog) -> Callable[[Any, tuple[Any, ...]], Any] | None:
+    """Compile a query to a function that returns an iterator, or return None if its plan builds the result whole.
+
+    The caller must read the iterator `with_exact_numerics`.
+    """
+    assert bound.query is not None
+    module = Module(database, folds=True)
+    module.pipelined.analyse(bound)
+    if not module.pipelined.stream(bound.query):
+        return None
+    return _compiled(module, RowsCompiler(module).iterators.iterator(bound.query, module.root), has_changes=False).call
+
+
+def _compiled(module: Module, result: str, *, has_changes: bool) -> CompiledFunction:
     body = _body(module, result)
-    if bound.changes:
+    if has_changes:
         body = ["try:", *indented(body), "except BaseException:", "    txn.abort_statement()", "    raise"]
     head = parameter_lines(module.slots)
     if module.numeric:

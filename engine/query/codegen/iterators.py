@@ -35,6 +35,8 @@ class IteratorCompiler:
                 return self._distinct(self.iterator(plan.child, frame))
             case Limit():
                 offset, stop = self.rows.bounds(plan, frame)
+                if isinstance(plan.child, Project) and plan.limit is not None:
+                    self.rows.streams.scans.push_limit(plan.child.child, stop)
                 return f"islice({self.iterator(plan.child, frame)}, {offset}, {stop})"
             case SetOperation():
                 parts = ", ".join(self._named(part, frame) for part in united(plan))

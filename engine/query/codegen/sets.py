@@ -58,9 +58,9 @@ class SetCompiler:
         code = self.streams.expressions(frame).value(call)
         return f"({code} or [])" if call.nullable else code  # a list, because it can become the statement's result
 
-    def project(self, plan: ProjectSet, frame: Frame) -> list[str]:
+    def project(self, plan: ProjectSet, frame: Frame, once: bool) -> list[str]:
         """Clauses for the set-returning functions of a select list, which advance in lockstep."""
-        clauses = self.streams.stream(plan.child, frame)
+        clauses = self.streams.stream(plan.child, frame, once=once)
         code = self._rows(plan, (1,) * len(plan.calls), frame)
         rows = self.streams.iterable(code, plan.calls, frame)
         return [*clauses, f"for {self.streams.variable(plan.rel, 'item', frame)} in {rows}"]

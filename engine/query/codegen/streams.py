@@ -87,7 +87,7 @@ class StreamCompiler:
                 given = self.module.bind("literal_rows", plan.rows)
                 return [f"for {self.variable(plan.rel, 'given', frame)} in {given}(p)"]
             case ProjectSet():
-                return self.sets.project(plan, frame)
+                return self.sets.project(plan, frame, once)
             case GroupingSets():
                 return self.sets.grouping_sets(plan, frame)
             case Gathered():

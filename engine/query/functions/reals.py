@@ -47,7 +47,9 @@ def for_output(expr: Expr) -> Expr:
     return Call(expr.type, expr.nullable, "cast", "shortest_real({0})", (expr,), names=names)
 
 
-def with_shortest_reals(run: Callable[..., Any], types: Sequence[SqlType | None]) -> Callable[..., Any]:
+def with_shortest_reals(
+    run: Callable[..., Any], types: Sequence[SqlType | None], *, is_lazy: bool = False
+) -> Callable[..., Any]:
     """Wrap `run`, which returns rows of `types` or None, so that their reals have the output form."""
     positions = [i for i, t in enumerate(types) if holds_reals(t)]
     if not positions:
@@ -61,6 +63,6 @@ def with_shortest_reals(run: Callable[..., Any], types: Sequence[SqlType | None]
 
     def run_and_convert(*arguments: Any) -> Any:
         rows = run(*arguments)
-        return rows and list(map(converted, rows))
+        return map(converted, rows) if is_lazy else rows and list(map(converted, rows))
 
     return run_and_convert

@@ -4,6 +4,8 @@ A series or a recursive query can be far larger than memory, and LIMIT and EXIST
 must not run for the rows that they do not read. Every node on the path between the two is pipelined, unless a node on
 that path needs its whole input: a sort, an aggregate, a window, INTERSECT, EXCEPT, a full join or the build side of a
 hash join. Other nodes build lists, which is faster.
+
+In the streaming form of a query, the client is such a reader too.
 """
 
 from __future__ import annotations
@@ -12,12 +14,14 @@ from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Exists, Expr
 from exdbsql.engine.query.ir.plan import (
+    Aggregate,
     CteScan,
     Cut,
     Derived,
     Distinct,
     Filter,
     FunctionScan,
+    GroupingSets,
     Join,
     Limit,
     Plan,
@@ -26,6 +30,7 @@ from exdbsql.engine.query.ir.plan import (
     Recursive,
     Scan,
     SetOperation,
+    Window,
     With,
     walk,
 )
@@ -70,6 +75,40 @@ class Pipelining:
         if sum(node in self for node in nodes if isinstance(node, (Derived, CteScan))) > _MOST_SUBQUERIES:
             self._decided.clear()
             self.spooled.clear()
+
+    def stream(self, query: Plan) -> bool:
+        """After `analyse`, also pipeline the nodes that hand rows on to the client. Return whether the root does.
+
+        No node may collect rows meanwhile, because the memory limit applies to each batch separately.
+        """
+        nodes = list(walk(query))
+        if any(node in self and _collects(node) for node in nodes if isinstance(node, Plan)):
+            return False
+        return sum(isinstance(node, Derived) for node in nodes) <= _MOST_SUBQUERIES and self._hand_on(query)
+
+    @recursive
+    def _hand_on(self, plan: Plan) -> bool:
+        match plan:
+            case Project() | Filter() | ProjectSet():
+                self._hand_on(plan.child)
+                streams = not isinstance(plan.child, (Aggregate, GroupingSets, Window))
+            case Cut() | Limit():
+                streams = self._hand_on(plan.child)
+            case Derived(lateral=False):
+                streams = self._hand_on(plan.plan)
+            case Join(kind="inner" | "left"):
+                streams = self._hand_on(plan.left)
+            case SetOperation(op="UNION", every=True):
+                streams = self._hand_on(plan.left) | self._hand_on(plan.right)
+            case With():
+                streams = self._hand_on(plan.body)
+            case FunctionScan():
+                streams = True
+            case _:
+                streams = False
+        if streams:
+            self._decided[id(plan)] = True
+        return streams
 
     def _define(self, plan: With) -> None:
         self._ctes.update((number, cte) for number, _, cte in plan.ctes)
@@ -116,6 +155,11 @@ class Pipelining:
     def _reads_working_table(self, scan: CteScan) -> bool:
         cte = self._ctes[scan.cte]
         return isinstance(cte, Recursive) and cte.table_rel == scan.table_rel
+
+
+def _collects(plan: Plan) -> bool:
+    """Whether a pipelined node remembers the rows that have passed it."""
+    return isinstance(plan, (Distinct, CteScan, Recursive)) or (isinstance(plan, SetOperation) and not plan.every)
 
 
 def is_series(call: Expr) -> bool:

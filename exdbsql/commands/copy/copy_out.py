@@ -1,4 +1,4 @@
-"""Executes COPY TO in a session. The query runs at the start, and rows are formatted on demand."""
+"""Executes COPY TO in a session. The query starts at once, and rows are formatted on demand."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.copy_in import check_forced, column_names, no_relation
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
+from exdbsql.commands.result_rows import ResultRows
 from exdbsql.commands.truncate import named_table
 from exdbsql.common.result import Answer, ColumnInfo, Shape
 from exdbsql.schema import sqlstate as states
@@ -20,6 +21,7 @@ class CopyOut:
 
     Attributes:
         columns: the output columns.
+        is_streamed: whether the query goes on while the output is read.
 
     Raises:
         ProgrammingError: a table or column does not exist, or the query is invalid.
@@ -31,17 +33,17 @@ class CopyOut:
         planned = session.plan(text)
         if not planned.gives_rows:
             raise NotSupportedError("COPY query must have a RETURNING clause")
-        shape, rows, _, _ = session.run(text)
+        shape, rows, _, more = session.run(text)
         described = planned.statement.columns or ()
         self.columns: tuple[ColumnInfo, ...] = shape.columns or ()
         names = [column.name for column in described]
         if copy.query:
             check_forced(copy, None, names)
-        self._count = len(rows or ())
+        self.is_streamed, self._rows = more is not None, ResultRows(rows or [], more)
         writer = RowWriter(names, [column.type for column in described], copy.options)
         self._header = writer.header()
-        self._chunks = writer.chunks(rows or [])
-        self._records = writer.records(rows or [])
+        self._chunks = writer.chunks(self._rows.batches())
+        self._records = writer.records(self._rows.batches())
 
     def records(self) -> Iterator[bytes]:
         """The output row by row, as an alternative to `read`."""
@@ -58,7 +60,7 @@ class CopyOut:
 
     def finish(self) -> Answer:
         """How many rows there were."""
-        return Shape("COPY"), None, self._count, None
+        return Shape("COPY"), None, len(self._rows), None
 
 
 def _query_of(session: CommandSession, copy: Copy) -> str:

@@ -60,8 +60,7 @@ def _from_file(session: CommandSession, copy: Copy, name: str) -> Answer:
 def _to_file(session: CommandSession, copy: Copy, name: str) -> Answer:
     copying = CopyOut(session, copy)
     with _opened(lambda: replacing(Path(name)), name, "write") as file:
-        while data := copying.read():
-            file.write(data)
+        session.run_cancellable(file.writelines, iter(copying.read, b""))
     return copying.finish()
 
 

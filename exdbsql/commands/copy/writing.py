@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import codecs
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, Final
 
 from exdbsql.commands.copy.binary_format import binary_records
@@ -19,6 +19,12 @@ from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 
 ROWS_AT_ONCE: Final = 500
+
+Batches = Iterable[Sequence[tuple[Any, ...]]]
+
+
+def _in_parts(batches: Batches) -> Batches:
+    return (rows[start : start + ROWS_AT_ONCE] for rows in batches for start in range(0, len(rows), ROWS_AT_ONCE))
 
 
 class RowWriter:
@@ -44,22 +50,21 @@ class RowWriter:
         write = csv_writer(plain, "", alone=len(self._names) == 1) if options.is_csv else text_writer(options)
         return self._encoded(options.delimiter.join(write(list(self._names))) + "\n")
 
-    def chunks(self, rows: Sequence[tuple[Any, ...]]) -> Iterator[bytes]:
+    def chunks(self, batches: Batches) -> Iterator[bytes]:
         """The text of the rows, in parts of bounded numbers of rows."""
         if self._options.is_binary:
-            records = self.records(rows)
+            records = self.records(batches)
             yield from iter(lambda: b"".join(islice(records, ROWS_AT_ONCE)), b"")
             return
-        for start in range(0, len(rows), ROWS_AT_ONCE):
-            yield self.text(rows[start : start + ROWS_AT_ONCE])
+        yield from map(self.text, _in_parts(batches))
 
-    def records(self, rows: Sequence[tuple[Any, ...]]) -> Iterator[bytes]:
+    def records(self, batches: Batches) -> Iterator[bytes]:
         """The output row by row."""
         if self._options.is_binary:
-            yield from binary_records(self._kinds, rows, self._options.encoding)
+            yield from binary_records(self._kinds, chain.from_iterable(batches), self._options.encoding)
             return
-        for start in range(0, len(rows), ROWS_AT_ONCE):
-            for line in self._lines(rows[start : start + ROWS_AT_ONCE]):
+        for rows in _in_parts(batches):
+            for line in self._lines(rows):
                 yield self._encoded(line + "\n")
 
     def text(self, rows: Sequence[tuple[Any, ...]]) -> bytes:

@@ -1,0 +1,49 @@
+"""Lets a suspended query go on reading what it saw, whatever its transaction does next.
+
+The query reads through a *reader*: a read-only copy of the transaction. A `SnapshotPin` preserves the row versions of
+the reader's snapshot after the transaction has ended or moved to a newer one.
+"""
+
+from collections.abc import Collection
+
+from exdbsql.engine.txn.overlay import Overlay
+from exdbsql.engine.txn.serializable import SerializableTransaction
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.transaction import Transaction
+
+
+def reader_of(transaction: Transaction, tables: Collection[str]) -> Transaction:
+    """A reader of these permanent tables. The transaction must have executed no DDL."""
+    reader = type(transaction)(transaction._database, True, transaction.isolation)
+    reader.snapshot, reader.position = transaction.snapshot, transaction.position
+    reader.given_values, reader.began_at = transaction.given_values, transaction.began_at
+    if isinstance(transaction, SerializableTransaction) and isinstance(reader, SerializableTransaction):
+        reader.reads = transaction.reads  # the commit validates whatever has been read by then
+    for store, overlay in transaction.by_table.items():
+        if store.name in tables:
+            copy = reader.by_table[store] = Overlay(store)
+            copy.writes = overlay.writes.copy()
+    return reader
+
+
+class SnapshotPin:
+    """Preserves the row versions of a snapshot between `hold` and `release`."""
+
+    def __init__(self, engine: EngineState, snapshot: int) -> None:
+        self.snapshot = snapshot
+        self.is_open = False
+        self._engine = engine
+
+    def hold(self) -> None:
+        """Call this while a transaction still has the snapshot."""
+        self.is_open = True
+        self._engine.snapshots.holders[self] = self._engine.head[0]
+        self._engine.snapshots.keep(self, self.snapshot)
+
+    def release(self) -> None:
+        """Let the versions go."""
+        if self.is_open:
+            self.is_open = False
+            self._engine.snapshots.holders.pop(self, None)
+            if self._engine.unpruned:
+                self._engine.prune()

@@ -1,0 +1,73 @@
+"""Gives cursors and portals access by position to a result that may arrive in batches."""
+
+from collections.abc import Iterator
+
+from exdbsql.common.result import NextPage, Row
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.types.value_size import memory_size
+
+
+class ResultRows:
+    """The rows of a result. Its length counts those that have been computed.
+
+    Args:
+        history_bytes: rows that have been passed are kept until the result exceeds this size. None keeps all.
+
+    Attributes:
+        kept: the rows from position `start` on.
+        more: gives the next batch; None after the last.
+    """
+
+    __slots__ = ("_room", "kept", "more", "start")
+
+    def __init__(self, rows: list[Row], more: NextPage | None = None, history_bytes: int | None = 0) -> None:
+        self.kept, self.start, self.more, self._room = rows, 0, more, history_bytes
+
+    def __len__(self) -> int:
+        return self.start + len(self.kept)
+
+    def load(self, end: int, wanted: int) -> None:
+        """Compute the rows before position `end`. At least the last `wanted` of them stay available."""
+        try:
+            while self.more is not None and len(self) < end:
+                if self._room is not None and self._room <= 0 and (passed := len(self.kept) - wanted) > 0:
+                    del self.kept[:passed]
+                    self.start += passed
+                batch = self.more()
+                if batch is None:
+                    self.more = None
+                elif batch:
+                    self.kept += batch
+                    if self._room is not None and self._room > 0:
+                        self._room -= len(batch) * memory_size(list(batch[0]))
+        except BaseException:
+            self.kept.clear()
+            self.start, self.more = 0, _failed
+            raise
+
+    def batches(self) -> Iterator[list[Row]]:
+        """All rows, for a result without history that has not been read. A batch is valid until the next one is taken."""
+        while self.kept:
+            yield self.kept
+            end = len(self)
+            self.load(end + 1, 0)
+            if len(self) == end:
+                return
+
+    def offset(self, position: int) -> int:
+        """The index in `kept` of a position. Raises 55000 if that row has been discarded."""
+        if position < self.start:
+            raise OperationalError(
+                "cursor can only scan forward",
+                sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
+                detail="The result is large, so the rows that the cursor has passed were discarded.",
+                hint="Declare it with SCROLL option to enable backward scan.",
+            )
+        return position - self.start
+
+
+def _failed() -> None:
+    raise OperationalError(
+        "the cursor cannot be run, because its query has failed", sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
+    )

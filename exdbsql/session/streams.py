@@ -1,0 +1,168 @@
+"""Computes the large results of one session in batches, so that a result need not fit into memory.
+
+1. The statement computes the first batch. If that is the whole result, it is an ordinary answer.
+2. Otherwise the answer has a function that computes the next batch. Between two calls, the query occupies no thread.
+3. The rest is read from the statement's snapshot, with the writes that its transaction had made by then. Later
+   statements, commits and DDL do not affect it. It holds no table locks of its own.
+4. Each batch is cancellable, and has the memory limit of a statement.
+5. The snapshot is released after the last row, after an error, when the answer is dropped and when the session ends.
+"""
+
+from collections.abc import Iterator
+from contextvars import copy_context
+from itertools import islice
+from time import perf_counter
+from typing import Any, Final
+from weakref import WeakSet
+
+from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.common.cancellation import StatementCancelled
+from exdbsql.common.result import Row
+from exdbsql.engine.query.codegen.function import with_exact_numerics
+from exdbsql.engine.txn.detached_reads import SnapshotPin, reader_of
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.types.value_size import rows_fit
+from exdbsql.session.concurrency_guard import ConcurrencyGuard, as_error
+from exdbsql.session.statement_timer import StatementTimer
+from exdbsql.session.watchdog import StatementTimedOut
+
+BATCH_ROWS: Final = 2000
+"""A batch ends after about so many rows. READ COMMITTED can repeat a query only if it is complete by then."""
+
+_STEP_BYTES: Final = 2**20
+_FIRST_STEP_ROWS: Final = 8
+_MAX_STEP_ROWS: Final = 1024
+_SAMPLE_STRIDE: Final = 8
+
+
+class RowStream:
+    """A query in its streaming form.
+
+    Attributes:
+        first: the first batch, until the answer takes it.
+        is_complete: whether the last row has been computed.
+    """
+
+    def __init__(
+        self, guard: ConcurrencyGuard, planned: PlannedStatement, reader: Transaction, values: tuple[Any, ...]
+    ) -> None:
+        self.pin = SnapshotPin(reader._database, reader.snapshot)
+        self.is_complete = False
+        self._guard, self._planned = guard, planned
+        self._context = with_exact_numerics(copy_context())  # the DateStyle stays that of the start
+        self._step_rows = _FIRST_STEP_ROWS
+        self._rows: Iterator[Row] | None = self._context.run(planned.stream, reader, values)
+        self.first = self._context.run(self._batch, self._rows)
+
+    def _batch(self, rows: Iterator[Row]) -> list[Row]:
+        """Take rows in steps, which grow while the rows are small."""
+        batch: list[Row] = []
+        while len(batch) < BATCH_ROWS:
+            wanted = self._step_rows
+            step = list(islice(rows, wanted))
+            batch += step
+            if len(step) < wanted:
+                self.is_complete = True
+                break
+            if not rows_fit(step[::_SAMPLE_STRIDE], _STEP_BYTES // _SAMPLE_STRIDE):
+                self._step_rows = max(wanted // 2, 1)
+                break
+            self._step_rows = min(wanted * 4, _MAX_STEP_ROWS)
+        return batch
+
+    def next_batch(self) -> list[Row] | None:
+        """The next rows, or None after the last. An error fails the session's transaction and ends the stream."""
+        if self.is_complete:
+            return None
+        if self._rows is None:
+            raise OperationalError("the query has been closed", sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE)
+        started, guard = perf_counter(), self._guard
+        try:
+            if guard.running.thread > 0:  # FETCH takes several batches as one statement
+                batch: list[Row] = self._context.run(self._batch, self._rows)
+            else:
+                batch = guard.run_cancellable(self._context.run, self._batch, self._rows)
+        except BaseException:
+            self.close()
+            raise
+        if self.is_complete:
+            self.close()
+        self._planned.usage.add_rest(len(batch), perf_counter() - started)
+        return batch
+
+    def close(self) -> None:
+        """Release the snapshot and the query's memory."""
+        self._rows = None
+        self.pin.release()
+
+    def __del__(self) -> None:
+        self.pin.release()
+
+
+class Streams:
+    """The streams of one session.
+
+    Attributes:
+        is_enabled: whether an answer may lack rows. Only a caller that fetches the rest may set this.
+        is_sending: whether the current statement is still delivering a stream to the client.
+        timeout_s: `statement_timeout`, or None.
+    """
+
+    def __init__(self, guard: ConcurrencyGuard, timer: StatementTimer) -> None:
+        self.is_enabled = self.is_sending = self._is_cancelled = False
+        self.timeout_s: float | None = None
+        self._guard, self._timer = guard, timer
+        self._open: WeakSet[RowStream] | None = None
+
+    def start(self, planned: PlannedStatement, transaction: Transaction, values: Any) -> list[Row] | RowStream:
+        """Run a query that has a streaming form, and return all rows if they fit into one batch."""
+        if transaction.catalog is not None:  # the transaction changes the tables of its own DDL in place
+            rows: list[Row] = planned.run(transaction, values)
+            return rows
+        if any(store.name in planned.tables for store in transaction.by_table):
+            # A reader copies the writes. That would make a long transaction with many small queries quadratic.
+            trial = RowStream(self._guard, planned, transaction, values)
+            if trial.is_complete:
+                return trial.first
+            trial.close()
+        reader = reader_of(transaction, planned.tables)
+        stream = RowStream(self._guard, planned, reader, values)
+        transaction.began_at = reader.began_at
+        if stream.is_complete:
+            return stream.first
+        stream.pin.hold()
+        if self._open is None:
+            self._open = WeakSet()
+        self._open.add(stream)
+        return stream
+
+    def begin_sending(self) -> None:
+        """Keep the statement active and cancellable between its batches."""
+        self._is_cancelled, self.is_sending = False, True
+
+    def cancel(self) -> None:
+        """Make the next `check_sending` fail, from any thread."""
+        self._is_cancelled = True
+
+    def check_sending(self) -> None:
+        """Raise 57014 if the sending statement is cancelled or has timed out. As in PostgreSQL, the client's delays count."""
+        if not self.is_sending:
+            return
+        if self._is_cancelled:
+            raise as_error(StatementCancelled())
+        started = self._timer.started
+        if self.timeout_s is not None and started and perf_counter() - started >= self.timeout_s:
+            raise as_error(StatementTimedOut())
+
+    def end_sending(self, sql: str) -> None:
+        """End the sending statement, if there is one."""
+        if self.is_sending:
+            self.is_sending = False
+            self._timer.end_stream(sql)
+
+    def close(self) -> None:
+        """End all streams."""
+        for stream in list(self._open or ()):
+            stream.close()

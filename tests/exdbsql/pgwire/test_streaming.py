@@ -1,0 +1,238 @@
+"""Large results are computed while the client reads them."""
+
+import itertools
+import threading
+
+import psycopg
+import pytest
+from psycopg import errors
+
+from exdbsql.commands.result_rows import ResultRows
+from exdbsql.session import streams
+
+ROWS = 3000
+ENDLESS = "SELECT a.id, b.id, c.id, c.k FROM t a, t b, t c"
+
+
+@pytest.fixture
+def connect(conninfo):
+    opened = []
+
+    def connect():
+        opened.append(psycopg.connect(conninfo, autocommit=True, sslmode="disable"))
+        return opened[-1]
+
+    first = connect()
+    first.execute("DROP TABLE t")
+    first.execute("CREATE TABLE t (id integer PRIMARY KEY, k integer, r real); CREATE INDEX t_k ON t (k)")
+    first.execute(f"INSERT INTO t SELECT n, n, 4.7 FROM generate_series(1, {ROWS}) n")
+    yield connect
+    for one in opened:
+        one.close()
+
+
+@pytest.fixture
+def small_batches(monkeypatch):
+    monkeypatch.setattr(streams, "BATCH_ROWS", 5)
+
+
+def first_rows(client, sql, count=3):
+    client.execute(f"BEGIN; DECLARE c NO SCROLL CURSOR FOR {sql}")
+    rows = client.execute(f"FETCH {count} FROM c").fetchall()
+    client.execute("ROLLBACK")
+    return rows
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        ENDLESS,
+        ENDLESS + " LIMIT 1000000000000 OFFSET 2",
+        f"SELECT * FROM ({ENDLESS}) s (a, b, c, d) WHERE a + b > 0",
+        f"SELECT 1, 2, 3, 4 UNION ALL {ENDLESS}",
+        "SELECT n, random(), gen_random_uuid(), now() FROM generate_series(1, 1000000000000) n",
+        "SELECT generate_series(1, 1000000000000)",
+        "SELECT a.id, s.k FROM t a CROSS JOIN t b CROSS JOIN t c LEFT JOIN (SELECT DISTINCT k FROM t) s ON s.k = c.k",
+        "WITH w AS (SELECT max(k) FROM t) SELECT *, (TABLE w) FROM t a, t b, t c",
+    ],
+)
+def test_a_cursor_reads_a_result_that_no_memory_could_hold(connect, sql):
+    client = connect()
+    client.execute("SET work_mem = '200MB'")
+    assert len(first_rows(client, sql)) == 3
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT * FROM t",
+        "SELECT id, r, k / 7.0, 1 / 3.0 * k FROM t WHERE id % 3 > 0",
+        "SELECT id FROM t WHERE k > 10 ORDER BY k DESC LIMIT 2500 OFFSET 7",
+        "SELECT id FROM t ORDER BY id LIMIT 100",
+        "SELECT a.id, (SELECT k FROM t WHERE id = a.id + 1) FROM t a LEFT JOIN t b ON a.id = 2 * b.k",
+        "SELECT id, generate_series(1, 2), unnest(ARRAY[k]) FROM (SELECT * FROM t LIMIT 50) s",
+        "SELECT id, repeat('x', 200000) FROM t WHERE id < 30",
+        "SELECT id FROM t WHERE id <= 8",
+        "SELECT id FROM t WHERE id <= 40",
+        "SELECT id FROM t WHERE id < 0",
+    ],
+)
+def test_batches_give_the_rows_of_the_whole_result(connect, service, small_batches, sql):
+    client, session = connect(), service.database.open_session()
+    expected = session.execute(sql).rows
+    session.close()
+    for binary in (False, True):
+        cursor = client.execute(sql, binary=binary)
+        assert cursor.statusmessage == f"SELECT {len(expected)}"
+        assert binary or cursor.fetchall() == expected
+    for options in ("", "(FORMAT binary)"):
+        with client.cursor() as cursor:
+            with cursor.copy(f"COPY ({sql}) TO STDOUT {options}") as copy:
+                assert sum(1 for _ in copy.rows()) == len(expected)
+            assert cursor.rowcount == len(expected)
+
+
+CHANGES = [
+    "UPDATE t SET k = -k",
+    "DELETE FROM t WHERE id % 2 = 0; INSERT INTO t VALUES (0, 500, 1)",
+    "TRUNCATE t",
+    "DROP TABLE t",
+    "DROP INDEX t_k; UPDATE t SET k = 3001 - k; DELETE FROM t WHERE id % 3 = 0",
+    "UPDATE t SET k = k + 1; ALTER TABLE t DROP COLUMN k",
+    "UPDATE t SET k = k + 1; ALTER TABLE t ALTER k TYPE text; UPDATE t SET k = 'x'",
+    "UPDATE t SET k = k + 1; ALTER TABLE t ADD COLUMN n integer DEFAULT 1; UPDATE t SET k = 0",
+    "ALTER TABLE t RENAME TO u; UPDATE u SET k = 0",
+]
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_a_cursor_keeps_its_snapshot(connect, small_batches, change):
+    client, other = connect(), connect()
+    queries = {
+        "scan": "SELECT id, k FROM t LIMIT 5000",
+        "range": "SELECT id, k FROM t WHERE k > 0 ORDER BY k",
+        "lookup": "SELECT n, (SELECT k FROM t WHERE id = n) FROM generate_series(1, 3000) n",
+        "seek": "SELECT (SELECT id FROM t WHERE k = n), n FROM generate_series(1, 3000) n",
+    }
+    for name, sql in queries.items():
+        client.execute(f"DECLARE {name} CURSOR WITH HOLD FOR {sql}")
+    for statement in change.split(";"):
+        other.execute(statement)
+    for name in queries:
+        assert sorted(client.execute(f"FETCH ALL FROM {name}")) == [(n, n) for n in range(1, ROWS + 1)], name
+
+
+@pytest.mark.parametrize("isolation", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
+def test_a_cursor_sees_only_the_earlier_writes_of_its_transaction(connect, small_batches, isolation):
+    client = connect()
+    client.execute(f"BEGIN ISOLATION LEVEL {isolation}; UPDATE t SET k = 0 WHERE id > 50")
+    client.execute("DECLARE c CURSOR WITH HOLD FOR SELECT (SELECT k FROM t WHERE id = n) FROM generate_series(1, 99) n")
+    client.execute("UPDATE t SET k = 1")
+    rows = client.execute("FETCH 60 FROM c").fetchall()
+    client.execute("COMMIT")
+    assert rows + client.execute("FETCH ALL FROM c").fetchall() == [(n * (n <= 50),) for n in range(1, 100)]
+
+
+def test_serializable_validates_what_later_batches_have_read(connect, small_batches):
+    client = connect()
+    client.execute("BEGIN ISOLATION LEVEL SERIALIZABLE")
+    client.execute("DECLARE c CURSOR FOR SELECT (SELECT k FROM t WHERE id = n) FROM generate_series(1, 99) n")
+    client.execute("FETCH ALL FROM c; UPDATE t SET k = 0 WHERE id = 1000")
+    connect().execute("UPDATE t SET k = 0 WHERE id = 99")
+    with pytest.raises(errors.SerializationFailure):
+        client.execute("COMMIT")
+
+
+MOVES = ["FETCH 3", "MOVE 50", "FETCH BACKWARD 20", "FETCH ABSOLUTE 150", "FETCH RELATIVE -2", "FETCH RELATIVE 0"]
+MOVES += ["FETCH LAST", "FETCH ABSOLUTE -30", "MOVE ALL", "FETCH ALL", "FETCH BACKWARD ALL", "FETCH RELATIVE 500"]
+
+
+def test_a_streamed_cursor_moves_like_a_stored_one(connect, small_batches):
+    client = connect()
+    client.execute("BEGIN")
+    for moves in itertools.product(MOVES, repeat=2):
+        client.execute("CLOSE ALL; DECLARE a CURSOR FOR SELECT generate_series(1, 200)")
+        client.execute("DECLARE b SCROLL CURSOR FOR SELECT generate_series(1, 200)")
+        for move in (*moves, "FETCH 2"):
+            a, b = (client.execute(f"{move} FROM {name}") for name in "ab")
+            assert a.statusmessage == b.statusmessage, moves
+            assert a.description is None or a.fetchall() == b.fetchall(), moves
+
+
+def test_rows_beyond_the_history_are_discarded():
+    batches = ([(n,)] * 10 for n in itertools.count(1))
+    rows = ResultRows([(0,)] * 10, lambda: next(batches), history_bytes=5000)
+    rows.load(30, 1)
+    assert rows.offset(0) == 0
+    rows.load(10_000, 25)
+    assert len(rows.kept) < 50 and rows.kept[rows.offset(10_000 - 25)] == (997,)
+    with pytest.raises(Exception, match="can only scan forward"):
+        rows.offset(0)
+
+
+def test_an_error_follows_the_rows_that_were_sent(connect, service):
+    client, rows = connect(), []
+    sql = "SELECT n / (9000 - n) FROM generate_series(1, 10000) n"
+    with pytest.raises(errors.DivisionByZero):
+        rows.extend(client.cursor().stream(sql))
+    assert 0 < len(rows) < 9000
+    with pytest.raises(errors.DivisionByZero), client.cursor().copy(f"COPY ({sql}) TO STDOUT") as copy:
+        list(copy)
+    with pytest.raises(errors.DivisionByZero):
+        client.execute(f"DELETE FROM t; {sql}; SELECT 1")
+    assert client.execute("SELECT count(*) FROM t").fetchone() == (ROWS,)
+    client.execute(f"BEGIN; DECLARE c CURSOR FOR {sql}; SAVEPOINT s")
+    with pytest.raises(errors.DivisionByZero):
+        client.execute("FETCH ALL FROM c")
+    client.execute("ROLLBACK TO s")
+    with pytest.raises(errors.ObjectNotInPrerequisiteState):
+        client.execute("FETCH 1 FROM c")
+    client.execute("ROLLBACK")
+    assert not service.database.engine.snapshots.holders
+
+
+def read_endlessly(client, how):
+    """Yield once per row."""
+    if how == "copy":
+        with client.cursor().copy(f"COPY ({ENDLESS}) TO STDOUT") as copy:
+            yield from copy
+    else:
+        yield from client.cursor().stream(ENDLESS)
+
+
+@pytest.mark.parametrize("how", ["query", "copy"])
+@pytest.mark.parametrize("by", ["request", "function", "timeout"])
+def test_a_stalled_result_can_be_cancelled(connect, service, how, by):
+    client, other = connect(), connect()
+    pid = client.info.backend_pid
+    if by == "timeout":
+        client.execute("SET statement_timeout = 200")
+    with pytest.raises(errors.QueryCanceled):
+        rows = read_endlessly(client, how)
+        next(rows)
+        if by == "request":
+            client.cancel_safe()
+        elif by == "function":
+            assert other.execute("SELECT state FROM pg_stat_activity WHERE pid = %s", [pid]).fetchone() == ("active",)
+            other.execute("SELECT pg_cancel_backend(%s)", [pid])
+        for _ in rows:
+            pass
+    assert other.execute("SELECT state FROM pg_stat_activity WHERE pid = %s", [pid]).fetchone() == ("idle",)
+    assert not service.database.engine.snapshots.holders
+
+
+def test_a_stalled_client_blocks_nobody_and_can_be_terminated(connect, service):
+    client, other = connect(), connect()
+    client.pgconn.send_query(ENDLESS.encode())
+    while not service.database.engine.snapshots.holders:
+        threading.Event().wait(0.01)
+    other.execute("TRUNCATE t")
+    assert other.execute("SELECT pg_terminate_backend(%s, 60000)", [client.info.backend_pid]).fetchone() == (True,)
+    assert not service.database.engine.snapshots.holders
+
+
+def test_the_statistics_count_all_rows_of_one_call(connect):
+    client = connect()
+    client.execute("SELECT k + id FROM t")
+    found = client.execute("SELECT calls, rows FROM pg_stat_statements WHERE query = 'SELECT k + id FROM t'")
+    assert found.fetchall() == [(1, ROWS)]
