@@ -22,7 +22,7 @@ from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatemen
 from exdbsql.commands.truncate import named_table
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
-from exdbsql.engine.mvcc.memory import refuse_growth
+from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean, quote_names
@@ -134,6 +134,9 @@ class CopyIn:
         if engine.memory_limit is not None and engine.memory_used + self._received > engine.memory_limit:
             self._reader.rows.clear()
             raise refuse_growth(engine.memory_limit, engine.memory_used, self._received)
+        if engine.allowed_growth is not None and self._received > engine.allowed_growth:
+            self._reader.rows.clear()
+            raise refuse_for_lack_of_memory(self._received)
 
     def _add_decoded(self, decoded: Iterable[tuple[Any, ...]]) -> None:
         rows, lines = self._reader.rows, self._reader.lines
