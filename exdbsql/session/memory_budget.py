@@ -19,7 +19,10 @@ SMALL_BYTES: Final = 2**20
 HISTORY_BYTES: Final = 64 * 2**20
 """A cursor without SCROLL can move backward until its result exceeds this size."""
 
-_SCARCE: Final = 0.85
+_FULL: Final = 0.8
+"""Large transactions fail first, which leaves room for the statements that read and delete rows."""
+
+_SCARCE: Final = 0.9
 _EXHAUSTED: Final = 0.95
 _RELEASE_PAUSE_S: Final = 1.0
 _WARNING_PAUSE_S: Final = 60.0
@@ -35,13 +38,13 @@ class MemoryBudget:
 
     Attributes:
         statement_bytes: the default of `work_mem`.
-        scarce_bytes: the size of the process above which only small statements and transactions succeed.
+        scarce_bytes: the size of the process above which only small statements succeed.
     """
 
     def __init__(self, engine: EngineState, total_bytes: int) -> None:
         self.statement_bytes = total_bytes // 4
         self.scarce_bytes = int(total_bytes * _SCARCE)
-        self._engine, self._total_bytes = engine, total_bytes
+        self._engine, self._total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
         self._release_at = self._warn_at = 0.0
         self._wants_release = False
 
@@ -53,13 +56,13 @@ class MemoryBudget:
     def enforce(self) -> int:
         """Restrict the engine's writes according to the size of the process, and return that size."""
         engine, resident, now = self._engine, resident_bytes(), monotonic()
-        if (resident > self.scarce_bytes or self._wants_release) and now >= self._release_at:
+        if (resident > self._full_bytes or self._wants_release) and now >= self._release_at:
             self._wants_release, self._release_at = False, now + _RELEASE_PAUSE_S
-            if resident > self.scarce_bytes:
+            if resident > self._full_bytes:
                 engine.forget_scans()
             release_free_memory()
             resident = resident_bytes()
-        if resident <= self.scarce_bytes:
+        if resident <= self._full_bytes:
             engine.allowed_growth = None
             return resident
         engine.allowed_growth = 0 if resident > self._total_bytes * _EXHAUSTED else SMALL_BYTES
@@ -67,7 +70,7 @@ class MemoryBudget:
         if now >= self._warn_at:
             self._warn_at = now + _WARNING_PAUSE_S
             log.warning(
-                "the node uses %d of its %d MB of memory: large statements and transactions fail with 53200",
+                "the node uses %d of its %d MB of memory: transactions that add many rows fail with 53200",
                 resident // 2**20,
                 self._total_bytes // 2**20,
             )
