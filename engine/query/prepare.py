@@ -42,6 +42,7 @@ from exdbsql.engine.query.parser.lexical import LiftedText, Literal, lift_litera
 from exdbsql.engine.query.parser.literal_lists import NotUsable, Runs, shortened
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.replanning import ReplanningFunction, Run, depends_on_sizes
+from exdbsql.engine.query.rules.streaming import may_stream
 from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter, groups_to_try
@@ -49,7 +50,6 @@ from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bin
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.short_statements import is_index_read, is_short, sequence_demand
-from exdbsql.engine.query.streaming import may_stream
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.base.stored_names import without_prefixes
@@ -479,7 +479,9 @@ class _Plans:
 
 
 def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
-    return compile_stream(bound, database) if may_stream(bound, database.dictionary) else None
+    if is_short(bound, database.dictionary) or not may_stream(bound, database.dictionary):
+        return None
+    return compile_stream(bound, database)
 
 
 def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | None:

@@ -224,7 +224,7 @@ class PlannedStatement:
 
     @property
     def has_stream(self) -> bool:
-        """Whether it is a query with a streaming form; see :mod:`exdbsql.engine.query.streaming`."""
+        """Whether it is a query with a streaming form; see :mod:`exdbsql.engine.query.rules.streaming`."""
         return self.statement.stream.get() is not None
 
     def stream(self, transaction: Transaction, values: tuple[Any, ...]) -> Iterator[Row]:

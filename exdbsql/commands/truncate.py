@@ -63,11 +63,15 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
                 if store.changed_at > transaction.first_snapshot:
                     raise changed_source_conflict(store.name)
         transaction.emptied |= emptied
-    try:
+
+    def delete_rows() -> None:
         for store in stores:
-            for key, _ in transaction.items(store):
-                transaction.delete(store, key)
+            if keys := [key for key, _ in transaction.items(store)]:
+                transaction.delete_many(store, keys)
         transaction.end_statement()
+
+    try:
+        session.coordination.run_ddl(transaction, delete_rows)
     except BaseException:
         transaction.abort_statement()
         raise

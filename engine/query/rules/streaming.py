@@ -10,15 +10,14 @@ from exdbsql.engine.query.ir.expressions import Call
 from exdbsql.engine.query.ir.plan import AggregateCall, Limit, Scan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import VOLATILE
-from exdbsql.engine.query.short_statements import is_short
 from exdbsql.schema.model.dictionary import Dictionary
 
 _WITHOUT_SESSION: Final = frozenset({"random", "gen_random_uuid", "clock_timestamp", "timeofday"})
 
 
 def may_stream(bound: BoundStatement, dictionary: Dictionary) -> bool:
-    """Whether a statement is such a query, and may have more than a few rows."""
-    if bound.query is None or bound.tables or is_short(bound, dictionary):
+    """Whether a statement is such a query."""
+    if bound.query is None or bound.tables:
         return False
     for part in walk(bound.query):
         match part:

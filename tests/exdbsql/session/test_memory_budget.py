@@ -1,0 +1,143 @@
+"""A node's memory budget, and the choice of the statement that fails."""
+
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import psycopg
+import pytest
+
+import exdbsql as exdb
+from exdbsql.common.cancellation import Cancellation
+from exdbsql.daemon.config import load_config
+from exdbsql.daemon.serve import open_configured
+from exdbsql.session import memory_budget, watchdog
+from exdbsql.session.process_memory import IS_MEASURABLE
+from exdbsql.session.watchdog import NodeOutOfMemory, StatementTooLarge, Watchdog
+from waiting import eventually
+
+pytestmark = pytest.mark.skipif(not IS_MEASURABLE, reason="needs /proc")
+
+MB = 2**20
+
+
+def write_config(folder, keys):
+    (folder / "schema.sql").write_text("CREATE TABLE t (id integer PRIMARY KEY, s text)")
+    path = folder / "node.toml"
+    path.write_text(f'[database]\nname = "exdb"\nschema = "schema.sql"\n{keys}\n[sql]\nlisten = "127.0.0.1:0"\n')
+    return path
+
+
+@pytest.mark.parametrize(
+    ("keys", "rows", "statements"),
+    [
+        ("", None, None),
+        ("db_segment_size = 1000", 1000, 2000),
+        ('memory = "1000MB"', 500 * MB, 250 * MB),
+        ('memory = "1000MB"\ndb_segment_size = 1000', 1000, 250 * MB),
+    ],
+)
+def test_the_limits_follow_from_the_configuration(tmp_path, keys, rows, statements):
+    with open_configured(load_config(write_config(tmp_path, keys))) as database:
+        assert database.engine.memory_limit == rows
+        assert database.watch.default_work_memory(rows) == statements
+
+
+def test_a_wrong_share_names_its_key(tmp_path):
+    with pytest.raises(exdb.InterfaceError, match="database.memory: expected a percentage"):
+        load_config(write_config(tmp_path, 'memory = "lots"'))
+
+
+def test_a_full_node_refuses_growth_and_recovers(tmp_path, monkeypatch):
+    size = [0]
+    monkeypatch.setattr(memory_budget, "resident_bytes", lambda: size[0] * MB)
+    monkeypatch.setattr(watchdog, "resident_bytes", lambda: size[0] * MB)
+    with open_configured(load_config(write_config(tmp_path, 'memory = "1000MB"'))) as database:
+        session = database.connect()
+        session.autocommit = True
+
+        def fails(sql):
+            with pytest.raises(exdb.OperationalError, match="used up the memory") as caught:
+                session.execute(sql)
+            return caught.value.sqlstate == "53200"
+
+        def reach(megabytes, allowed):
+            size[0] = megabytes
+            eventually(lambda: database.engine.allowed_growth == allowed)
+
+        large = "INSERT INTO t SELECT n, repeat('x', 1000) FROM generate_series(10, 3000) n"
+        reach(850, MB)
+        assert fails(large) and fails("SELECT length(repeat('x', 100000000))")
+        session.execute("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
+        reach(960, 0)
+        assert fails("INSERT INTO t VALUES (3, 'c')")
+        session.execute("DELETE FROM t WHERE id = 1")
+        reach(500, None)
+        session.execute(large)
+        assert session.execute("SELECT count(*) FROM t").fetchone() == (2992,)
+
+
+class Statement(Cancellation):
+    """Records why it is cancelled."""
+
+    reason = None
+
+    def cancel(self, reason, number):
+        self.reason = reason
+
+
+@pytest.mark.parametrize(
+    ("used", "base", "expected"),
+    [
+        ([0, 5, 150], 100, [None, None, StatementTooLarge]),
+        ([30, 50, 40], 100, [None, StatementTooLarge, None]),
+        ([120, 0, 130], 100, [StatementTooLarge, None, StatementTooLarge]),
+        ([30, 30, 30], 100, [None, None, None]),
+        ([0, 20, 10], 890, [None, NodeOutOfMemory, NodeOutOfMemory]),
+    ],
+)
+def test_only_the_statements_that_took_the_memory_fail(monkeypatch, used, base, expected):
+    monkeypatch.setattr(watchdog, "page_faults", lambda thread=None: sum(used) if thread is None else used[thread])
+    watch, statements = Watchdog(), [Statement() for _ in used]
+    watch.budget = memory_budget.MemoryBudget(None, 1000 * MB)
+    watch._seen = {one: watchdog._Seen(1, 0.0, base * MB, thread) for thread, one in enumerate(statements)}
+    watch._limit_memory(dict.fromkeys(statements, 100 * MB), (base + sum(used)) * MB)
+    assert [one.reason for one in statements] == expected
+
+
+@pytest.mark.slow
+def test_a_node_stays_within_its_memory(tmp_path):
+    command = [sys.executable, "-m", "exdbsql", "serve", "-c", write_config(tmp_path, 'memory = "400MB"')]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as node:
+        try:
+            address = next(line for line in node.stdout if "serves SQL at" in line).split()[-1]
+
+            def connect():
+                return psycopg.connect(f"postgresql://exdb@{address}/exdb", autocommit=True)
+
+            def outcome(sql):
+                with connect() as client:
+                    try:
+                        return client.execute(sql).statusmessage
+                    except psycopg.Error as error:
+                        return error.sqlstate
+
+            assert outcome("INSERT INTO t SELECT n, md5(n::text) FROM generate_series(1, 20000) n") == "INSERT 0 20000"
+            pairs = "FROM t a, t b"
+            large = [
+                f"SELECT * {pairs} ORDER BY 1",
+                f"SELECT string_agg(a.s, ',') {pairs}",
+                f"SET work_mem = '1TB'; SELECT DISTINCT a.id, b.id {pairs}",
+                f"CREATE TABLE u AS SELECT a.id {pairs}",
+                f"BEGIN; DECLARE c CURSOR FOR SELECT * {pairs}; FETCH ALL FROM c",
+            ]
+            with connect() as stalled, ThreadPoolExecutor(len(large) + 1) as pool:
+                stalled.pgconn.send_query(f"SELECT * {pairs}".encode())
+                assert list(pool.map(outcome, ["SELECT pg_sleep(2)", *large])) == ["SELECT 1"] + ["53200"] * len(large)
+                stalled.close()
+            assert outcome("SELECT repeat(s, 200) FROM t") == "SELECT 20000"  # larger than the statement limit
+            peak_kb = int(Path(f"/proc/{node.pid}/status").read_text().split("VmHWM:")[1].split()[0])
+            assert peak_kb < 480 * 1024  # a loaded machine delays the watchdog
+        finally:
+            node.terminate()
