@@ -35,11 +35,8 @@ def _exempt_from_rewriting(pluginmanager: pytest.PytestPluginManager) -> None:
 def pytest_sessionstart(session: pytest.Session) -> None:
     """Redirect Django's databases before collection, where conditions such as ``connection.vendor`` are evaluated."""
     config = session.config
-    try:
-        if not config.getini("exdbsql_django"):
-            return
-    except ValueError as error:
-        raise pytest.UsageError(f"exdbsql_django must be true or false: {error}") from None
+    if not config.getini("exdbsql_django"):
+        return
     _require_django(config)
     if config.pluginmanager.has_plugin("dsession"):  # the controller of pytest-xdist runs no tests
         return

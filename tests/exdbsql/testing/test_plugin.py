@@ -104,6 +104,6 @@ def test_a_test_can_kill_and_start_a_node(run):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("value", "message"), [("true", "pip install pytest-django"), ("default", "true or false")])
-def test_a_django_option_that_cannot_work_is_a_usage_error(run, value, message):
-    assert message in run("", "-o", f"exdbsql_django={value}", "-p", "no:django", status=pytest.ExitCode.USAGE_ERROR)
+def test_the_django_option_names_the_missing_plugin(run):
+    output = run("", "-o", "exdbsql_django=true", "-p", "no:django", status=pytest.ExitCode.USAGE_ERROR)
+    assert "pip install pytest-django" in output
