@@ -7,7 +7,8 @@ numbers but raises no error, so it is detected by summing the floats.
 Top-N selection uses the best value of each chunk to skip chunks that cannot contribute.
 """
 
-from collections.abc import Iterator, Sequence
+from bisect import bisect_right
+from collections.abc import Callable, Iterator, Sequence
 from decimal import InvalidOperation
 from functools import partial
 from itertools import islice
@@ -15,13 +16,15 @@ from math import isnan
 from operator import is_, itemgetter
 from typing import Any, Final
 
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, is_scheduled, preempted
 
 Key = tuple[int, bool, bool]
 """(position in the row, descending, NULLs first)."""
 
 _PIECE: Final = 256
 _FEW: Final = 1000
+_RUN: Final = 50_000
+"""Rows that one call into C sorts in a large sort. That call blocks all other threads, and any cancellation."""
 
 
 def sorted_rows(rows: Sequence[Any], keys: Sequence[Key]) -> list[Any]:
@@ -40,7 +43,7 @@ def _sorted_by(rows: Sequence[Any], at: int, descending: bool, nulls_first: bool
     read = itemgetter(at)
     try:
         if type(read(rows[0])) is not float or not isnan(sum(map(read, rows))):
-            return sorted(rows, key=read, reverse=descending)
+            return _sorted_in_runs(rows, read, descending)
     except (TypeError, InvalidOperation):
         pass
     nulls: list[Any] = []
@@ -49,9 +52,36 @@ def _sorted_by(rows: Sequence[Any], at: int, descending: bool, nulls_first: bool
     for row in rows:
         value = row[at]
         (nulls if value is None else nans if value != value else others).append(row)  # noqa: PLR0124  NaN alone
-    others.sort(key=read, reverse=descending)
+    others = _sorted_in_runs(others, read, descending)
     ordered = nans + others if descending else others + nans
     return nulls + ordered if nulls_first else ordered + nulls
+
+
+def _sorted_in_runs(rows: Sequence[Any], read: Callable[[Any], Any], descending: bool) -> list[Any]:
+    """A stable sort with yield points. It sorts runs, and then merges them one key range at a time.
+
+    That is slower than one call of `sorted`, so only a thread that shares a server with other clients does it.
+    """
+    if len(rows) <= 4 * _RUN or not is_scheduled():
+        return sorted(rows, key=read, reverse=descending)
+    if descending:
+        rows = rows[::-1]
+    runs = [sorted(rows[at : at + _RUN], key=read) for at in range(0, len(rows), _RUN) if give_way()]
+    samples = sorted(read(row) for run in runs for row in run[:: max(1, _RUN // len(runs))])
+    starts = [0] * len(runs)
+    out: list[Any] = []
+    for bound in [*samples[len(runs) :: len(runs)], max(read(run[-1]) for run in runs)]:
+        give_way()
+        merged: list[Any] = []
+        for number, run in enumerate(runs):
+            start = starts[number]
+            end = starts[number] = bisect_right(run, bound, start, key=read)
+            merged += run[start:end]
+        merged.sort(key=read)
+        out += merged
+    if descending:
+        out.reverse()
+    return out
 
 
 class _NoCutoff:
