@@ -22,6 +22,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from exdbsql.engine.ddl.table_locks import locks_of_change
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force
 from exdbsql.engine.mvcc.definition_compiler import register_compiler
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
@@ -42,7 +43,7 @@ from exdbsql.engine.query.parser.lexical import LiftedText, Literal, lift_litera
 from exdbsql.engine.query.parser.literal_lists import NotUsable, Runs, shortened
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.replanning import ReplanningFunction, Run, depends_on_sizes
-from exdbsql.engine.query.rules.streaming import may_stream
+from exdbsql.engine.query.rules.streaming import bounding_tables, may_stream
 from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter, groups_to_try
@@ -106,6 +107,7 @@ class PreparedStatement:
         prepare_typed: plans a text with given parameter types, for a dictionary under which this plan is valid.
         read: the fast path of a small query.
         stream: the streaming form of a query, which returns an iterator.
+        bounding_stores: for a query, tables whose cross product is at least as large as its result.
         short: generates the short form of a change with the given steps, if it has one.
         table_locks: the weak locks that it takes.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
@@ -133,6 +135,7 @@ class PreparedStatement:
     call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
     stream: Lazy[Run] = field(repr=False, default_factory=Lazy)
+    bounding_stores: Lazy[list[TableStore]] = field(repr=False, default_factory=Lazy)
     short: Callable[[int], WriteFastPath | None] = field(repr=False, default=lambda steps: None)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
@@ -387,6 +390,7 @@ class _Plans:
             call=with_row_locks(call) if locked_tables(context) else call,
             read=fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, database),
             stream=fast_path(stream),
+            bounding_stores=fast_path(_bounding_stores, bound, database),
             short=cache(
                 lambda steps: fast_path(compile_write, bound, signature, database, planner.catalog, steps).get()
             ),
@@ -479,9 +483,13 @@ class _Plans:
 
 
 def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
-    if is_short(bound, database.dictionary) or not may_stream(bound, database.dictionary):
-        return None
-    return compile_stream(bound, database)
+    run = compile_stream(bound, database) if may_stream(bound, database.dictionary) else None
+    return run and with_shortest_reals(run, [column.type for column in bound.columns], is_lazy=True)
+
+
+def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[TableStore] | None:
+    tables = bounding_tables(bound)
+    return None if tables is None else list(map(database.table, tables))
 
 
 def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | None:

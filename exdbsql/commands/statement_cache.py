@@ -5,7 +5,7 @@ planner has a second cache for statements that differ only in literals. An entry
 DDL it is made anew from the planner's statement, which is planned again only if its own objects have changed.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
@@ -221,19 +221,6 @@ class PlannedStatement:
         """Stands in the place of the fast path until a text comes again: then it is worth compiling."""
         self.read = self._lazy_read.get()
         return None if self.read is None else self.read(literals, parameters, snapshot, own)
-
-    @property
-    def has_stream(self) -> bool:
-        """Whether it is a query with a streaming form; see :mod:`exdbsql.engine.query.rules.streaming`."""
-        return self.statement.stream.get() is not None
-
-    def stream(self, transaction: Transaction, values: tuple[Any, ...]) -> Iterator[Row]:
-        """Like `run`, but the rows are computed when they are read."""
-        run = self.statement.stream.get()
-        assert run is not None
-        types = [column.type for column in self.statement.columns or ()]
-        rows: Iterable[Row] = with_shortest_reals(run, types, is_lazy=True)(transaction, values)
-        return iter(rows)
 
     @property
     def read_tables(self) -> frozenset[str]:

@@ -238,7 +238,7 @@ class Pipeline:
                 call = guard.in_callers_context if functions.functions or functions.aggregates else guard.in_own_context
                 planned, values = self._bind(call, planned, parameters)
                 run = planned.run
-                if planned.gives_rows and self.streams.is_enabled and planned.has_stream:
+                if self.streams.is_enabled and not (planned.writes or planned.is_short):
                     run = partial(self.streams.start, planned)
                 outcome = self._execute(planned, run, values, call, has_begun)
             finally:

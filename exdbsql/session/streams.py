@@ -9,7 +9,7 @@
 """
 
 from collections.abc import Iterator
-from contextvars import copy_context
+from decimal import getcontext
 from itertools import islice
 from time import perf_counter
 from typing import Any, Final
@@ -18,10 +18,11 @@ from weakref import WeakSet
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Row
-from exdbsql.engine.query.codegen.function import with_exact_numerics
+from exdbsql.engine.query.replanning import Run
 from exdbsql.engine.txn.detached_reads import SnapshotPin, reader_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.decimal_context import NumericContext
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import rows_fit
 from exdbsql.session.concurrency_guard import ConcurrencyGuard, as_error
@@ -32,62 +33,69 @@ BATCH_ROWS: Final = 2000
 """A batch ends after about so many rows. READ COMMITTED can repeat a query only if it is complete by then."""
 
 _STEP_BYTES: Final = 2**20
-_FIRST_STEP_ROWS: Final = 8
+_FIRST_STEP_ROWS: Final = 32
 _MAX_STEP_ROWS: Final = 1024
 _SAMPLE_STRIDE: Final = 8
 
 
+def _take_batch(rows: Iterator[Row], step_rows: int) -> tuple[list[Row], int]:
+    """Take rows in steps, which grow while the rows are small. Return them with the next step, or 0 after the last row."""
+    batch = step = list(islice(rows, step_rows))
+    while len(step) >= step_rows:
+        if not rows_fit(step[::_SAMPLE_STRIDE], _STEP_BYTES // _SAMPLE_STRIDE):
+            return batch, max(step_rows // 2, 1)
+        if len(batch) >= BATCH_ROWS:
+            return batch, step_rows
+        step_rows = min(step_rows * 4, _MAX_STEP_ROWS)
+        step = list(islice(rows, step_rows))
+        batch += step
+    return batch, 0
+
+
+def _is_small(planned: PlannedStatement, transaction: Transaction) -> bool:
+    """Whether the result surely fits into a batch. The streaming form then need not be compiled."""
+    stores, rows = planned.statement.bounding_stores.get(), 1
+    if stores is None:
+        return False
+    for store in stores:
+        overlay = transaction.by_table.get(store)
+        rows *= 1 + len(store.rows) + (0 if overlay is None else len(overlay.writes))
+    return rows <= BATCH_ROWS
+
+
 class RowStream:
-    """A query in its streaming form.
+    """A suspended query.
 
     Attributes:
         first: the first batch, until the answer takes it.
-        is_complete: whether the last row has been computed.
     """
 
     def __init__(
-        self, guard: ConcurrencyGuard, planned: PlannedStatement, reader: Transaction, values: tuple[Any, ...]
+        self, guard: ConcurrencyGuard, planned: PlannedStatement, pin: SnapshotPin, rows: Iterator[Row], step_rows: int
     ) -> None:
-        self.pin = SnapshotPin(reader._database, reader.snapshot)
-        self.is_complete = False
-        self._guard, self._planned = guard, planned
-        self._context = with_exact_numerics(copy_context())  # the DateStyle stays that of the start
-        self._step_rows = _FIRST_STEP_ROWS
-        self._rows: Iterator[Row] | None = self._context.run(planned.stream, reader, values)
-        self.first = self._context.run(self._batch, self._rows)
-
-    def _batch(self, rows: Iterator[Row]) -> list[Row]:
-        """Take rows in steps, which grow while the rows are small."""
-        batch: list[Row] = []
-        while len(batch) < BATCH_ROWS:
-            wanted = self._step_rows
-            step = list(islice(rows, wanted))
-            batch += step
-            if len(step) < wanted:
-                self.is_complete = True
-                break
-            if not rows_fit(step[::_SAMPLE_STRIDE], _STEP_BYTES // _SAMPLE_STRIDE):
-                self._step_rows = max(wanted // 2, 1)
-                break
-            self._step_rows = min(wanted * 4, _MAX_STEP_ROWS)
-        return batch
+        self.first: list[Row] = []
+        self._guard, self._planned, self._pin = guard, planned, pin
+        self._rows: Iterator[Row] | None = rows
+        self._step_rows = step_rows
+        self._in_context = guard.in_own_context  # the DateStyle stays that of the start
 
     def next_batch(self) -> list[Row] | None:
         """The next rows, or None after the last. An error fails the session's transaction and ends the stream."""
-        if self.is_complete:
+        if not self._step_rows:
             return None
         if self._rows is None:
             raise OperationalError("the query has been closed", sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE)
         started, guard = perf_counter(), self._guard
         try:
             if guard.running.thread > 0:  # FETCH takes several batches as one statement
-                batch: list[Row] = self._context.run(self._batch, self._rows)
+                taken: tuple[list[Row], int] = self._in_context(_take_batch, self._rows, self._step_rows)
             else:
-                batch = guard.run_cancellable(self._context.run, self._batch, self._rows)
+                taken = guard.run_cancellable(self._in_context, _take_batch, self._rows, self._step_rows)
         except BaseException:
             self.close()
             raise
-        if self.is_complete:
+        batch, self._step_rows = taken
+        if not self._step_rows:
             self.close()
         self._planned.usage.add_rest(len(batch), perf_counter() - started)
         return batch
@@ -95,10 +103,10 @@ class RowStream:
     def close(self) -> None:
         """Release the snapshot and the query's memory."""
         self._rows = None
-        self.pin.release()
+        self._pin.release()
 
     def __del__(self) -> None:
-        self.pin.release()
+        self._pin.release()
 
 
 class Streams:
@@ -117,22 +125,35 @@ class Streams:
         self._open: WeakSet[RowStream] | None = None
 
     def start(self, planned: PlannedStatement, transaction: Transaction, values: Any) -> list[Row] | RowStream:
-        """Run a query that has a streaming form, and return all rows if they fit into one batch."""
-        if transaction.catalog is not None:  # the transaction changes the tables of its own DDL in place
-            rows: list[Row] = planned.run(transaction, values)
-            return rows
-        if any(store.name in planned.tables for store in transaction.by_table):
+        """Run a query. Return all rows if they fit into one batch, or if the query has no streaming form."""
+        # A transaction changes the tables of its own DDL in place.
+        is_whole = transaction.catalog is not None or _is_small(planned, transaction)
+        if is_whole or (run := planned.statement.stream.get()) is None:
+            batch: list[Row] = planned.run(transaction, values)
+            return batch
+        if type(getcontext()) is NumericContext:
+            return self._start(planned, run, transaction, values)
+        outcome: list[Row] | RowStream = self._guard.in_own_context(self._start, planned, run, transaction, values)
+        return outcome
+
+    def _start(
+        self, planned: PlannedStatement, run: Run, transaction: Transaction, values: Any
+    ) -> list[Row] | RowStream:
+        if transaction.by_table and any(store.name in planned.tables for store in transaction.by_table):
             # A reader copies the writes. That would make a long transaction with many small queries quadratic.
-            trial = RowStream(self._guard, planned, transaction, values)
-            if trial.is_complete:
-                return trial.first
-            trial.close()
+            batch, step_rows = _take_batch(iter(run(transaction, values)), _FIRST_STEP_ROWS)
+            if not step_rows:
+                return batch
         reader = reader_of(transaction, planned.tables)
-        stream = RowStream(self._guard, planned, reader, values)
+        rows = iter(run(reader, values))
         transaction.began_at = reader.began_at
-        if stream.is_complete:
-            return stream.first
-        stream.pin.hold()
+        batch, step_rows = _take_batch(rows, _FIRST_STEP_ROWS)
+        if not step_rows:
+            return batch
+        pin = SnapshotPin(transaction._database, transaction.snapshot)
+        stream = RowStream(self._guard, planned, pin, rows, step_rows)
+        stream.first = batch
+        pin.hold()
         if self._open is None:
             self._open = WeakSet()
         self._open.add(stream)

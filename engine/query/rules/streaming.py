@@ -6,13 +6,38 @@ and must read nothing but permanent tables at its snapshot.
 
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Call
-from exdbsql.engine.query.ir.plan import AggregateCall, Limit, Scan, walk
+from exdbsql.engine.query.ir.expressions import Call, Column, Const, Param
+from exdbsql.engine.query.ir.plan import (
+    AggregateCall,
+    CteScan,
+    FunctionScan,
+    Limit,
+    ParamRows,
+    Project,
+    ProjectSet,
+    Scan,
+    Values,
+    walk,
+)
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import VOLATILE
 from exdbsql.schema.model.dictionary import Dictionary
 
+_MAKES_ROWS: Final = (FunctionScan, ProjectSet, CteScan, Values, ParamRows)
 _WITHOUT_SESSION: Final = frozenset({"random", "gen_random_uuid", "clock_timestamp", "timeofday"})
+
+
+def bounding_tables(bound: BoundStatement) -> list[str] | None:
+    """Tables whose cross product is at least as large as the result, or None if the query can make rows or values."""
+    tables = []
+    for part in walk(bound.query):
+        if isinstance(part, Scan):
+            tables.append(part.table)
+        elif isinstance(part, _MAKES_ROWS) or (
+            isinstance(part, Project) and not all(isinstance(one, (Column, Param, Const)) for one in part.exprs)
+        ):
+            return None
+    return tables
 
 
 def may_stream(bound: BoundStatement, dictionary: Dictionary) -> bool:

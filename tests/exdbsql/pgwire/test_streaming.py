@@ -72,7 +72,7 @@ def test_a_cursor_reads_a_result_that_no_memory_could_hold(connect, sql):
         "SELECT a.id, (SELECT k FROM t WHERE id = a.id + 1) FROM t a LEFT JOIN t b ON a.id = 2 * b.k",
         "SELECT id, generate_series(1, 2), unnest(ARRAY[k]) FROM (SELECT * FROM t LIMIT 50) s",
         "SELECT id, repeat('x', 200000) FROM t WHERE id < 30",
-        "SELECT id FROM t WHERE id <= 8",
+        "SELECT id FROM t WHERE id <= 32",
         "SELECT id FROM t WHERE id <= 40",
         "SELECT id FROM t WHERE id < 0",
     ],
