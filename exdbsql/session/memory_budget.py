@@ -4,6 +4,7 @@ The estimate of the rows omits indexes, old versions, open transactions and curs
 has the last word.
 """
 
+import gc
 import logging
 from time import monotonic
 from typing import Final
@@ -25,6 +26,9 @@ _FULL: Final = 0.8
 _SCARCE: Final = 0.9
 _EXHAUSTED: Final = 0.95
 _RELEASE_PAUSE_S: Final = 1.0
+_PAUSE_PER_WORK: Final = 20
+"""Releasing memory stops all threads, so it may take only this part of the time."""
+
 _WARNING_PAUSE_S: Final = 60.0
 
 
@@ -60,8 +64,10 @@ class MemoryBudget:
             self._wants_release, self._release_at = False, now + _RELEASE_PAUSE_S
             if resident > self._full_bytes:
                 engine.forget_scans()
+                gc.collect()  # a dropped table is part of reference cycles
             release_free_memory()
             resident = resident_bytes()
+            self._release_at += (monotonic() - now) * _PAUSE_PER_WORK
         if resident <= self._full_bytes:
             engine.allowed_growth = None
             return resident
