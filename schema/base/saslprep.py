@@ -6,7 +6,7 @@ PostgreSQL's SASLprep differs from RFC 4013 as scramp implements it:
 2. Prohibited characters and the direction of the text are checked before the normalization instead of after it.
 3. The normalization has the corrections of Unicode versions after 3.2.
 
-libpq uses PostgreSQL's form. Native clients and verifiers of feature level 1 use the RFC's form. Both forms are the
+libpq uses PostgreSQL's form. Native clients and existing verifiers may use the RFC's form. Both forms are the
 unchanged password if SASLprep rejects or empties it.
 """
 
