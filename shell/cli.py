@@ -77,6 +77,9 @@ def init(
         click.echo(f"wrote {path}")
     click.echo(f"Start each node in a terminal of its own:  exdbsql serve -c {shlex.quote(str(written[0]))}")
     click.echo(f"Then open a shell on any of them:          exdbsql shell {plan.host}:{sql_port}")
+    click.echo(
+        f"Or connect with psql:                      psql -h {plan.host} -p {sql_port} -U exdb {shlex.quote(name)}"
+    )
     if http_port is not None:
         click.echo(f"The status page of node 0 is at:           http://{plan.host}:{http_port}/")
 
@@ -189,22 +192,19 @@ def serve(folder: Path | None, port: int | None, schema: Path | None, config: Pa
     if config is None and folder is None:
         raise click.UsageError("give a directory (exdbsql serve ./data) or a configuration (exdbsql serve -c FILE)")
     from exdbsql.common.address import DEFAULT_SQL_PORT
-    from exdbsql.daemon.serve import stop_at_end_of_input
     from exdbsql.daemon.standalone import serve_folder
 
-    if until_eof:
-        stop_at_end_of_input()
     if config is not None:
-        _serve_node(config)
+        _serve_node(config, until_eof=until_eof)
     elif folder is not None:
-        or_exit(lambda: serve_folder(folder, DEFAULT_SQL_PORT if port is None else port, schema))
+        or_exit(lambda: serve_folder(folder, DEFAULT_SQL_PORT if port is None else port, schema, until_eof=until_eof))
 
 
-def _serve_node(config: Path) -> None:
+def _serve_node(config: Path, *, until_eof: bool = False) -> None:
     from exdbsql.daemon.config import load_config
     from exdbsql.daemon.serve import serve as run_node
 
-    or_exit(lambda: run_node(load_config(config)))
+    or_exit(lambda: run_node(load_config(config), until_eof=until_eof))
 
 
 @main.command(cls=_OrderedCommand)

@@ -7,9 +7,14 @@ from exdbsql.schema.errors import ClusterStoppedError, NoQuorumError
 
 
 class ReadCalls:
-    """Tells whether a node has applied all that any node has applied, and starts the wait for that."""
+    """Tells whether a node has applied all that any node has applied, and starts the wait for that.
+
+    Attributes:
+        expects_listen: `listen()` is about to be called, so a read waits for it instead of counting as cut off.
+    """
 
     def __init__(self, listener: Listener) -> None:
+        self.expects_listen = False
         self._listener = listener
 
     @property
@@ -38,6 +43,8 @@ class ReadCalls:
             request.settle(ClusterStoppedError("the cluster runtime of this node has stopped"))
         elif listener.is_listening:
             listener.run_or_put(request)
+        elif self.expects_listen:
+            listener.put(request)
         else:
             request.settle(NoQuorumError("cannot determine the latest commit: listen() has not been called"))
         return request

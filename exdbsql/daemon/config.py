@@ -30,6 +30,7 @@ from pydantic import (
     model_validator,
 )
 
+from exdbsql.cluster.core.messages import MAX_MEMBERS
 from exdbsql.cluster.parameters import (
     ClusterNodeParams,
     ClusterParams,
@@ -337,8 +338,8 @@ class NodeConfig(_Section):
         for name, _, section in self.exchanges():
             if self.cluster is None:
                 raise ValueError(f"{name} needs a [cluster] section, because it exchanges rows with other nodes")
-            if (highest := max(section.nodes or [0])) >= (count := len(self.cluster.nodes)):
-                raise ValueError(f"{name} names node {highest}, but cluster.nodes has {count} entries (ids from 0)")
+            if (highest := max(section.nodes or [0])) >= MAX_MEMBERS:  # members that joined later are not in this file
+                raise ValueError(f"{name} names node {highest}, but ids range from 0 to {MAX_MEMBERS - 1}")
             if name in names:
                 raise ValueError(f"two schedules have the name {name}")
             names.add(name)

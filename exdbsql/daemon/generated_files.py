@@ -20,8 +20,12 @@ def create_files(folder: Path, files: Mapping[str, str], mode: int = 0o666) -> l
     `mode` applies to the files that are not secrets.
 
     Raises:
-        InterfaceError: a file exists or cannot be written.
+        InterfaceError: a file exists or cannot be written, or the folder holds a database.
     """
+    if any(folder.glob("*.wal")):  # `exdbsql serve DIR` would no longer accept it
+        raise InterfaceError(
+            f"{folder} holds a standalone database", sqlstate=sqlstate.DUPLICATE_OBJECT, hint="choose another folder"
+        )
     present = [name for name in files if os.path.lexists(folder / name)]
     if present:
         raise InterfaceError(

@@ -25,6 +25,8 @@ from exdbsql.schema.errors import Error
 
 START_TIMEOUT_S: Final = 60.0
 STOP_TIMEOUT_S: Final = 20.0
+CONNECT_TIMEOUT_S: Final = 5
+"""A paused node accepts connections and never answers. libpq tries the next node after this time."""
 
 
 class NodeError(RuntimeError):
@@ -114,7 +116,7 @@ class LocalCluster:
     def multi_host_url(self) -> str:
         """A URL with which libpq tries the nodes in order, until one accepts writes."""
         hosts = ",".join(self.address(node) for node in self.nodes)
-        return f"{self.url(0).replace(self.address(0), hosts, 1)}?target_session_attrs=read-write"
+        return f"{self.url(0).replace(self.address(0), hosts, 1)}?target_session_attrs=read-write&connect_timeout={CONNECT_TIMEOUT_S}"
 
     def status_page(self, node: int) -> str:
         """The URL of the node's HTTP port."""

@@ -1,7 +1,7 @@
 """``exdbsql add-node`` for a cluster on one machine: writes the next ``nodeN.toml``.
 
-The new file is a copy of the last node's settings, so it includes the operator's edits. No other file changes, because
-the members store the new node's address when it joins.
+The new file is a copy of the last node's settings, so it includes the operator's edits. Scheduled exchanges are left
+out, because they describe one node's role. No other file changes: the members store the new address when the node joins.
 """
 
 import json
@@ -50,7 +50,7 @@ def add_local_node(folder: Path) -> Path:
         raise _refused(f"{model.path} uses a Unix socket, and add-node needs TCP addresses")
     step = _free_step(_ports(model), {port for config in configs for port in _ports(config)})
 
-    values = read_config(model.path)
+    values = {key: value for key, value in read_config(model.path).items() if key not in ("scatter", "gather")}
     nodes = [*(member.model_dump() for member in members), {"addr": _shifted(own, step), "qrank": 1}]
     values["cluster"] |= {"nodeId": node_id, "nodes": nodes}
     for section, address in _listeners(model):

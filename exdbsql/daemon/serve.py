@@ -54,13 +54,20 @@ START_TIMEOUT_S: Final = 5.0
 Greeting = Callable[[Address], Iterable[str]]
 
 
-def serve(config: NodeConfig, *, say: Callable[[str], None] | None = None, greeting: Greeting | None = None) -> None:
+def serve(
+    config: NodeConfig,
+    *,
+    say: Callable[[str], None] | None = None,
+    greeting: Greeting | None = None,
+    until_eof: bool = False,
+) -> None:
     """Run a node until SIGTERM, SIGINT or SIGHUP, or until the cluster is stopped. Call it in the main thread.
 
     Args:
         config: what :func:`~exdbsql.daemon.config.load_config` gave.
         say: gets lines for people; standard output where it is None.
         greeting: returns further start-up lines, given the bound SQL address.
+        until_eof: also stop when standard input closes. A pipe closes even if its writer is killed.
 
     Raises:
         Error: the node cannot start or go on: a schema with a mistake, a port in use, an id that is taken, another
@@ -69,24 +76,12 @@ def serve(config: NodeConfig, *, say: Callable[[str], None] | None = None, greet
     gc.freeze()  # each full collection would otherwise stop all threads while it visits the imported modules
     try:
         if say is not None:
-            NodeProcess(config, say, greeting).run()
+            NodeProcess(config, say, greeting).run(until_eof)
             return
         with Output(as_json=config.log.format == "json") as output:
-            NodeProcess(config, output.say, greeting).run()
+            NodeProcess(config, output.say, greeting).run(until_eof)
     finally:
         gc.unfreeze()
-
-
-def stop_at_end_of_input() -> None:
-    """Send this process SIGTERM when its standard input closes. A pipe closes even if its writer is killed."""
-
-    def watch() -> None:
-        with suppress(OSError):
-            while os.read(0, 4096):
-                pass
-        os.kill(os.getpid(), signal.SIGTERM)
-
-    threading.Thread(target=watch, name="exdbsql-input", daemon=True).start()
 
 
 class NodeProcess:
@@ -102,6 +97,8 @@ class NodeProcess:
         self.http: HttpService | None = None
         policy = auth_policy(config)
         self.database = open_configured(config, self._notify)
+        if self.database.replication is not None:  # clients can connect before the listener starts
+            self.database.replication.node.reads.expects_listen = True
         self._schedules = list(_schedules(config, self.database))
         self.database.statistics.log_min_duration_ms = config.log.min_duration_statement
         self.service = SqlService(
@@ -115,8 +112,10 @@ class NodeProcess:
             settings={"idle_in_transaction_session_timeout": str(config.sql.idle_in_transaction_session_timeout)},
         )
 
-    def run(self) -> None:
+    def run(self, until_eof: bool = False) -> None:
         """Serve until the end; see :func:`serve`."""
+        if until_eof:
+            threading.Thread(target=self._stop_at_eof, name="exdbsql-input", daemon=True).start()
         try:
             switch_interval.lower(self, SWITCH_INTERVAL_S)
             self._serve()
@@ -202,6 +201,12 @@ class NodeProcess:
                 return self._end.get(timeout=1.0)
 
     def _stop_on_signal(self, number: int, frame: FrameType | None) -> None:
+        self._end.put(None)
+
+    def _stop_at_eof(self) -> None:
+        with suppress(OSError):
+            while os.read(0, 4096):
+                pass
         self._end.put(None)
 
     def _notify(self, code: int, node: NodeInfo) -> None:

@@ -19,7 +19,7 @@ from exdbsql.schema.errors import Error, InterfaceError, OperationalError
 _NODE_FILES: Final = ("node*.toml", "node-*.marker.json", "deployment.json")
 
 
-def serve_folder(folder: Path, port: int, schema: Path | None) -> None:
+def serve_folder(folder: Path, port: int, schema: Path | None, *, until_eof: bool = False) -> None:
     """Serve the database in `folder`, which is created if it is missing. Returns and raises like `serve`."""
     config = _config(_data_directory(folder), port, schema)
     if not ports_free([port]):  # checked first, so that a failed start creates no database
@@ -29,7 +29,7 @@ def serve_folder(folder: Path, port: int, schema: Path | None) -> None:
             hint="Choose another port with --port N. --port 0 takes a free one.",
         )
     try:
-        serve(config, greeting=_how_to_connect)
+        serve(config, greeting=_how_to_connect, until_eof=until_eof)
     except Error as error:
         if error.sqlstate == sqlstate.INVALID_SCHEMA_DEFINITION and error.file is None:
             error.hint = "--schema only creates a database. Start without it, and change the tables with SQL."

@@ -115,6 +115,8 @@ class ExchangeSchedule(Schedule):
         try:
             if self._database.is_joining:
                 raise ClusterError("this node has not joined its cluster")
+            if all(member.node_id != node for member in self._node.quorum_report().members):
+                raise ClusterError(f"node {node} is not a member of the cluster")
             if not self._is_connected(node):
                 raise ClusterError(f"this node has no connection to node {node}", retryable=True)
             with closing(self._database.open_session(self._database_name)) as session:

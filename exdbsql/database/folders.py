@@ -91,6 +91,7 @@ def checked_folder(target: str | Path) -> Path:
         if not is_free(path):
             raise InterfaceError(
                 f"directory {text!r} is not empty and contains no database",
+                detail=f"It contains {min(entry.name for entry in path.iterdir() if entry.name != 'lost+found')!r}.",
                 hint="Specify an empty directory, or a new one to be created.",
             )
         return path

@@ -107,3 +107,20 @@ def test_other_folders_stay_untouched(tmp_path, monkeypatch, file, folder, messa
 def test_a_folder_and_a_configuration_exclude_each_other():
     assert "cannot be combined" in refusal("-c", "node.toml")
     assert "give a directory" in refusal()
+
+
+def test_init_refuses_the_folder_of_a_database(tmp_path):
+    exdbsql.connect(tmp_path).close()
+    result = CliRunner().invoke(main, ["init", str(tmp_path)])
+    assert result.exit_code == 1 and "holds a standalone database" in result.output
+    assert not list(tmp_path.glob("*.toml"))
+
+
+@pytest.mark.parametrize(("schema", "code", "text"), [("", 0, "has stopped"), ("CREATE TABEL", 1, "TABEL")])
+def test_closed_input_does_not_interrupt_the_start(tmp_path, schema, code, text):
+    (tmp_path / "schema.sql").write_text(schema)
+    command = [sys.executable, "-m", "exdbsql.__main__", "serve", "./data", "--port", "0", "--schema", "schema.sql"]
+    options = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    with Popen([*command, "--until-eof"], cwd=tmp_path, text=True, **options) as process:
+        assert text in process.stdout.read()
+        assert process.wait() == code

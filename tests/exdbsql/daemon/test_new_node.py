@@ -31,13 +31,14 @@ def test_the_new_node_has_the_edited_settings_and_unused_ports(tmp_path):
     first = init(tmp_path, "--disk", "--name", 'a "b" \\ côte \U0001f600')
     model = tmp_path / "node1.toml"
     text = model.read_text().replace("workers = 32", 'admin_password = "x\\u007f\\n"\nauthentication_timeout = 1e-5')
-    model.write_text(text + '\n[[gather]]\ntables = ["observations"]\n', encoding="utf-16", newline="\r\n")
+    model.write_text(text + "\n[[gather]]\nnodes = [2]\n", encoding="utf-16", newline="\r\n")
     model.chmod(0o600)
     before = {path: path.read_bytes() for path in tmp_path.iterdir()}
     with socket.create_server(("127.0.0.1", first + 4)):
         assert f"exdbsql serve -c {tmp_path}/node2.toml" in command("add-node", tmp_path)
     expected = read_config(model)
     assert (expected["database"]["is_disk"], expected["database"]["memory"]) == (True, "50%")
+    del expected["gather"]
     expected["database"]["state_dir"] = "state2"
     expected["sql"]["listen"] = f"127.0.0.1:{first + 5}"
     expected["cluster"]["nodeId"] = 2

@@ -13,14 +13,18 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
+import psycopg
 import pytest
 
 import exdbsql as exdb
+from exdbsql.cluster.host import current_reads, read_calls
 from exdbsql.daemon import serve as server
 from exdbsql.daemon.config import NodeConfig, load_config
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.daemon.log_writer import Output
 from exdbsql.daemon.serve import NodeProcess, allow_clients, serve
+from forked import Popen
+from local_cluster import LocalCluster
 from loopback import free_ports
 
 
@@ -247,3 +251,30 @@ def test_without_the_others_a_client_learns_what_the_node_waits_for(
 
     said = run_with(configured(tmp_path, nodes=3), work)
     assert said[-1].endswith("has stopped")
+
+
+@pytest.mark.patches
+def test_a_current_read_waits_for_the_listener_of_a_restarted_node(tmp_path, monkeypatch):
+    first = free_ports(6).start
+    paths = write_cluster(tmp_path, InitPlan(3, first, first + 3, is_disk=True), "CREATE TABLE t (n int)")
+    begin, listen, is_reading = read_calls.ReadCalls.begin, NodeProcess._listen, threading.Event()
+
+    def begin_and_tell(self, **options):
+        call = begin(self, **options)
+        if not call.done:
+            is_reading.set()
+        return call
+
+    def read(address):
+        with psycopg.connect(f"postgresql://exdb@{address}/exdb") as connection:
+            assert connection.execute("TABLE t").fetchall() == [(1,)]
+
+    monkeypatch.setattr(read_calls.ReadCalls, "begin", begin_and_tell)
+    monkeypatch.setattr(NodeProcess, "_listen", lambda self: (is_reading.wait(20), listen(self)))
+    monkeypatch.setattr(current_reads, "NO_QUORUM_MS", 30_000)
+    monkeypatch.setattr(current_reads, "NO_LEADER_MS", 30_000)
+    with LocalCluster(tmp_path, popen=Popen) as cluster:
+        cluster.terminate(2)
+        with cluster.connect(0) as connection:
+            connection.execute("INSERT INTO t VALUES (1)")
+        run_with(load_config(paths[2]), read)

@@ -88,6 +88,13 @@ def test_the_options_select_the_database_the_nodes_and_the_kept_side(made):
     assert 'database "missing" does not exist' in statuses(made)[1].last_error
 
 
+def test_a_node_that_has_not_joined_is_reported(made, monkeypatch):
+    monkeypatch.setattr(exchange_schedule, "START_S", 0)
+    assert not schedule(made, "scatter", nodes=[1, 7]).run_once()
+    assert statuses(made)[1].successes == 1
+    assert statuses(made)[7].last_error == "node 7 is not a member of the cluster"
+
+
 def test_unusable_tables_are_skipped_and_names_stay_text(made, caplog):
     con, quoted = made.connect(0), '"' + ODD.replace('"', '""') + '"'
     con.execute("CREATE SCHEMA app")
@@ -142,7 +149,7 @@ def test_schedules_are_named_by_their_keys():
     [
         ({"scatter": {}}, "scatter: write [[scatter]] with double brackets"),
         ({"gather": [{}], "cluster": None}, "gather[0] needs a [cluster] section"),
-        ({"gather": [{}, {"nodes": [2]}]}, "gather[1] names node 2, but cluster.nodes has 2 entries"),
+        ({"gather": [{}, {"nodes": [9999]}]}, "gather[1] names node 9999, but ids range from 0 to"),
         ({"gather": [{"nodes": [-1]}]}, "gather[0].nodes[0]: input should be greater"),
         ({"gather": [{"nodes": "all"}]}, "gather[0].nodes: expected a list such as [0, 2], not 'all'; omit"),
         ({"gather": [{"tables": []}]}, "gather[0].tables: expected a list"),
