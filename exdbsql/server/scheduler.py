@@ -84,7 +84,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         self._descriptor = -1
         self._queue: deque[Request] = deque()
         self._running: Request | None = None
-        self._is_running = self._is_serving = self._is_cancelled = self._is_closing = False
+        self._is_running = self._is_serving = self._is_cancelled = self._is_closing = self._is_lost = False
         self._may_write = self._may_read = True
         self._farewell: Error | None = None
         self._cancel_again: asyncio.TimerHandle | None = None
@@ -149,7 +149,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
                 self._running, self._is_running, self._is_cancelled = request, True, False
                 self._finished(self._execute(request) if executor == "loop" else self._offload(request, executor))
         except (Exception, StatementCancelled):  # an internal error, which the fiber logs
-            self._transport.abort()
+            self.cut_off()
             self._finished(b"")
             raise
         self._is_serving = False
@@ -258,7 +258,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
 
     def connection_lost(self, error: Exception | None) -> None:
         """Cancel the running request, and close the session after it."""
-        self._is_closing = True
+        self._is_closing = self._is_lost = True
         self._queue.clear()
         self._idle_timeout.stop()
         self._service.selector.readers.pop(self._descriptor, None)
@@ -305,7 +305,8 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
 
     def cut_off(self) -> None:
         """Drop the connection after the shutdown timeout, for example while a commit has no outcome."""
-        self._transport.abort()
+        if not self._is_lost:  # asyncio cannot abort a transport that has closed after it drained its buffer
+            self._transport.abort()
 
     def let_go(self) -> None:
         """Close the session. This needs neither the event loop nor the pool."""
