@@ -5,6 +5,7 @@ stores all rows at once. A cursor with neither SCROLL nor NO SCROLL can move bac
 passed. Every cursor is insensitive.
 
 A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
+If its transaction has written, COMMIT stores its remaining rows, so that an error in them undoes the writes.
 WHERE CURRENT OF is not supported.
 """
 

@@ -27,6 +27,11 @@ class ResultRows:
     def __len__(self) -> int:
         return self.start + len(self.kept)
 
+    @property
+    def is_pending(self) -> bool:
+        """Whether the query has neither ended nor failed."""
+        return self.more is not None and self.more is not _failed
+
     def load(self, end: int, wanted: int) -> None:
         """Compute the rows before position `end`. At least the last `wanted` of them stay available."""
         try:

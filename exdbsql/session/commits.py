@@ -6,6 +6,7 @@ from functools import partial
 from time import perf_counter
 
 from exdbsql.cluster.threads import callbacks
+from exdbsql.commands.declared_cursors import ALL
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import BUSY
 from exdbsql.engine.ddl.ddl_commits import is_repeatable
@@ -55,6 +56,8 @@ class Committer:
         block, running, timer = self._block, self._guard.running, self._timer
         if running.thread or callbacks.inside or block.failed:
             self._check_may_commit()
+        if block.cursors:
+            self._complete_cursors()
         running.thread = BUSY
         try:
             timer.started = perf_counter() if timer.untimed_above or self._commits_wait else None
@@ -104,6 +107,14 @@ class Committer:
             )
         if self._guard.running.thread:  # another thread has ended the session and rolled back its transaction
             raise self._guard.why_not()
+
+    def _complete_cursors(self) -> None:
+        try:
+            for cursor in self._block.cursors_to_complete():
+                self._guard.run_cancellable(cursor.rows.load, ALL, ALL)
+        except BaseException:
+            self._block.rollback()
+            raise
 
     def commit_block(self) -> None:
         """Commit the block's transaction and end the block."""

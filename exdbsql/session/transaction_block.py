@@ -219,6 +219,11 @@ class TransactionBlock:
         """Those of transactions that were committed."""
         return {name: cursor for name, cursor in self.cursors.items() if cursor.held} if self.cursors else self.cursors
 
+    def cursors_to_complete(self) -> list[OpenCursor]:
+        """The cursors WITH HOLD whose remaining rows COMMIT must compute, because an error must undo the writes."""
+        pending = [one for one in self.cursors.values() if one.hold and not one.held and one.rows.is_pending]
+        return pending if pending and self.has_writes else []
+
     def _close_cursors(self) -> None:
         """Those WITH HOLD stay."""
         self.cursors = {name: cursor for name, cursor in self.cursors.items() if cursor.hold}

@@ -8,7 +8,10 @@ import pytest
 from psycopg import errors
 
 from exdbsql.commands.result_rows import ResultRows
+from exdbsql.schema.base.preemption import is_scheduled
+from exdbsql.server import scheduler
 from exdbsql.session import streams
+from waiting import eventually
 
 ROWS = 3000
 ENDLESS = "SELECT a.id, b.id, c.id, c.k FROM t a, t b, t c"
@@ -191,6 +194,56 @@ def test_an_error_follows_the_rows_that_were_sent(connect, service):
     assert not service.database.engine.snapshots.holders
 
 
+FAILS_LATE = "DECLARE c CURSOR WITH HOLD FOR SELECT n / (9000 - n) FROM generate_series(1, 10000) n"
+
+
+@pytest.mark.parametrize(
+    "statements",
+    [
+        ["BEGIN", "INSERT INTO w VALUES (1)", FAILS_LATE, "COMMIT"],
+        ["BEGIN ISOLATION LEVEL SERIALIZABLE", FAILS_LATE, "INSERT INTO w VALUES (1)", "COMMIT AND CHAIN"],
+        [f"INSERT INTO w VALUES (1); {FAILS_LATE}"],
+    ],
+)
+def test_an_error_in_a_held_cursor_fails_the_commit_of_writes(pg, statements):
+    for statement in statements[:-1]:
+        pg.execute(statement)
+    with pytest.raises(errors.DivisionByZero):
+        pg.execute(statements[-1])
+    assert pg.info.transaction_status == psycopg.pq.TransactionStatus.IDLE
+    assert pg.execute("SELECT count(*) FROM w").fetchone() == (0,)
+    with pytest.raises(errors.InvalidCursorName):
+        pg.execute("FETCH 1 FROM c")
+
+
+def test_a_held_cursor_that_has_failed_does_not_fail_the_commit(pg):
+    pg.execute(f"BEGIN; INSERT INTO w VALUES (1); {FAILS_LATE}; SAVEPOINT s")
+    with pytest.raises(errors.DivisionByZero):
+        pg.execute("FETCH ALL FROM c")
+    pg.execute("ROLLBACK TO s; COMMIT")
+    assert pg.execute("SELECT count(*) FROM w").fetchone() == (1,)
+
+
+@pytest.mark.parametrize("declare", ["{}", "BEGIN; {}; COMMIT"])
+def test_a_held_cursor_without_writes_stays_lazy(connect, declare):
+    client = connect()
+    client.execute("SET work_mem = '200MB'")
+    client.execute(declare.format(f"DECLARE c NO SCROLL CURSOR WITH HOLD FOR {ENDLESS}"))
+    client.execute("BEGIN; UPDATE t SET k = 0 WHERE id = 1; COMMIT")
+    assert len(client.execute("FETCH 5000 FROM c").fetchall()) == 5000
+
+
+def test_a_commit_that_completes_a_cursor_runs_in_the_pool_and_can_time_out(connect, monkeypatch):
+    client, threads, load = connect(), [], ResultRows.load
+    monkeypatch.setattr(ResultRows, "load", lambda *arguments: threads.append(is_scheduled()) or load(*arguments))
+    client.execute(f"BEGIN; UPDATE t SET k = 0 WHERE id = 1; DECLARE c CURSOR WITH HOLD FOR {ENDLESS}")
+    client.execute("SET statement_timeout = 100")
+    with pytest.raises(errors.QueryCanceled):
+        client.execute("COMMIT")
+    assert threads == [True]
+    assert client.execute("SELECT k FROM t WHERE id = 1").fetchone() == (1,)
+
+
 def read_endlessly(client, how):
     """Yield once per row."""
     if how == "copy":
@@ -229,6 +282,21 @@ def test_a_stalled_client_blocks_nobody_and_can_be_terminated(connect, service):
     other.execute("TRUNCATE t")
     assert other.execute("SELECT pg_terminate_backend(%s, 60000)", [client.info.backend_pid]).fetchone() == (True,)
     assert not service.database.engine.snapshots.holders
+
+
+def test_a_terminated_client_that_reads_the_rest_is_not_cut_off_again(connect, service, monkeypatch):
+    monkeypatch.setattr(scheduler, "TERMINATE_S", 600)
+    client, other = connect(), connect()
+    rows = read_endlessly(client, "query")
+    next(rows)
+    (link,) = [link for link in list(service.links) if link._handler.session.streams.is_sending]
+    eventually(lambda: not link._may_write)
+    other.execute("SELECT pg_terminate_backend(%s)", [client.info.backend_pid])
+    eventually(link._transport.is_closing)
+    with pytest.raises(psycopg.OperationalError):
+        list(rows)
+    eventually(lambda: link not in service.links and link._transport.get_protocol() is None)
+    link.cut_off()
 
 
 def test_the_statistics_count_all_rows_of_one_call(connect):
