@@ -1,11 +1,14 @@
 """Gives cursors and portals access by position to a result that may arrive in batches."""
 
 from collections.abc import Iterator
+from typing import Final
 
 from exdbsql.common.result import NextPage, Row
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import memory_size
+
+_SAMPLE_ROWS: Final = 16
 
 
 class ResultRows:
@@ -45,7 +48,7 @@ class ResultRows:
                 elif batch:
                     self.kept += batch
                     if self._room is not None and self._room > 0:
-                        self._room -= len(batch) * memory_size(list(batch[0]))
+                        self._room -= _estimated_size(batch)
         except BaseException:
             self.kept.clear()
             self.start, self.more = 0, _failed
@@ -70,6 +73,13 @@ class ResultRows:
                 hint="Declare it with SCROLL option to enable backward scan.",
             )
         return position - self.start
+
+
+def _estimated_size(batch: list[Row]) -> int:
+    """A batch ends early at a wide row, so the last row is not part of the sample."""
+    sample = batch[: -1 : len(batch) // _SAMPLE_ROWS + 1]
+    others = memory_size(list(map(list, sample))) * (len(batch) - 1) // len(sample) if sample else 0
+    return others + memory_size(list(batch[-1]))
 
 
 def _failed() -> None:

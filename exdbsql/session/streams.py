@@ -23,33 +23,38 @@ from exdbsql.engine.txn.detached_reads import SnapshotPin, reader_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.decimal_context import NumericContext
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.types.value_size import rows_fit
+from exdbsql.schema.types.value_size import room_behind
 from exdbsql.session.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.watchdog import StatementTimedOut
 
 BATCH_ROWS: Final = 2000
-"""A batch ends after about so many rows. READ COMMITTED can repeat a query only if it is complete by then."""
+"""A batch ends after so many rows. READ COMMITTED can repeat a query only if it is complete by then."""
 
-_STEP_BYTES: Final = 2**20
-_FIRST_STEP_ROWS: Final = 32
-_MAX_STEP_ROWS: Final = 1024
-_SAMPLE_STRIDE: Final = 8
+_BATCH_BYTES: Final = 2 * 2**20
+"""A batch also ends when the query has built values of this size for it."""
 
 
-def _take_batch(rows: Iterator[Row], step_rows: int) -> tuple[list[Row], int]:
-    """Take rows in steps, which grow while the rows are small. Return them with the next step, or 0 after the last row."""
-    batch = step = list(islice(rows, step_rows))
-    while len(step) >= step_rows:
-        if not rows_fit(step[::_SAMPLE_STRIDE], _STEP_BYTES // _SAMPLE_STRIDE):
-            return batch, max(step_rows // 2, 1)
-        if len(batch) >= BATCH_ROWS:
-            return batch, step_rows
-        step_rows = min(step_rows * 4, _MAX_STEP_ROWS)
-        step = list(islice(rows, step_rows))
-        batch += step
-    return batch, 0
+def _take_batch(rows: Iterator[Row], planned: PlannedStatement) -> tuple[list[Row], bool]:
+    """The next rows, and whether more may follow. Each row is measured, because it may be far wider than the last."""
+    measured = planned.statement.unbounded_columns.get()
+    if not measured:
+        batch = list(islice(rows, BATCH_ROWS))
+        return batch, len(batch) == BATCH_ROWS
+    batch, room = [], _BATCH_BYTES
+    for row in islice(rows, BATCH_ROWS):
+        batch.append(row)
+        for at in measured:
+            value = row[at]
+            if type(value) is str:
+                room -= len(value)
+            elif value is not None:
+                room = room_behind((value,), room)
+        if room < 0:
+            return batch, True
+    return batch, len(batch) == BATCH_ROWS
 
 
 def _is_small(planned: PlannedStatement, transaction: Transaction) -> bool:
@@ -60,7 +65,7 @@ def _is_small(planned: PlannedStatement, transaction: Transaction) -> bool:
     for store in stores:
         overlay = transaction.by_table.get(store)
         rows *= 1 + len(store.rows) + (0 if overlay is None else len(overlay.writes))
-    return rows <= BATCH_ROWS
+    return rows <= BATCH_ROWS and not planned.statement.unbounded_columns.get()
 
 
 class RowStream:
@@ -71,31 +76,31 @@ class RowStream:
     """
 
     def __init__(
-        self, guard: ConcurrencyGuard, planned: PlannedStatement, pin: SnapshotPin, rows: Iterator[Row], step_rows: int
+        self, guard: ConcurrencyGuard, planned: PlannedStatement, pin: SnapshotPin, rows: Iterator[Row]
     ) -> None:
         self.first: list[Row] = []
         self._guard, self._planned, self._pin = guard, planned, pin
         self._rows: Iterator[Row] | None = rows
-        self._step_rows = step_rows
+        self._has_more = True
         self._in_context = guard.in_own_context  # the DateStyle stays that of the start
 
     def next_batch(self) -> list[Row] | None:
         """The next rows, or None after the last. An error fails the session's transaction and ends the stream."""
-        if not self._step_rows:
+        if not self._has_more:
             return None
         if self._rows is None:
             raise OperationalError("the query has been closed", sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE)
         started, guard = perf_counter(), self._guard
         try:
             if guard.running.thread > 0:  # FETCH takes several batches as one statement
-                taken: tuple[list[Row], int] = self._in_context(_take_batch, self._rows, self._step_rows)
+                taken: tuple[list[Row], bool] = self._in_context(_take_batch, self._rows, self._planned)
             else:
-                taken = guard.run_cancellable(self._in_context, _take_batch, self._rows, self._step_rows)
+                taken = guard.run_cancellable(self._in_context, _take_batch, self._rows, self._planned)
         except BaseException:
             self.close()
             raise
-        batch, self._step_rows = taken
-        if not self._step_rows:
+        batch, self._has_more = taken
+        if not self._has_more:
             self.close()
         self._planned.usage.add_rest(len(batch), perf_counter() - started)
         return batch
@@ -141,17 +146,17 @@ class Streams:
     ) -> list[Row] | RowStream:
         if transaction.by_table and any(store.name in planned.tables for store in transaction.by_table):
             # A reader copies the writes. That would make a long transaction with many small queries quadratic.
-            batch, step_rows = _take_batch(iter(run(transaction, values)), _FIRST_STEP_ROWS)
-            if not step_rows:
+            batch, has_more = _take_batch(iter(run(transaction, values)), planned)
+            if not has_more:
                 return batch
         reader = reader_of(transaction, planned.tables)
         rows = iter(run(reader, values))
         transaction.began_at = reader.began_at
-        batch, step_rows = _take_batch(rows, _FIRST_STEP_ROWS)
-        if not step_rows:
+        batch, has_more = _take_batch(rows, planned)
+        if not has_more:
             return batch
         pin = SnapshotPin(transaction._database, transaction.snapshot)
-        stream = RowStream(self._guard, planned, pin, rows, step_rows)
+        stream = RowStream(self._guard, planned, pin, rows)
         stream.first = batch
         pin.hold()
         if self._open is None:
@@ -167,10 +172,16 @@ class Streams:
         """Make the next `check_sending` fail, from any thread."""
         self._is_cancelled = True
 
+    def may_pause(self) -> bool:
+        """Whether a statement is sending and has not been cancelled. Its thread then holds no lock at a yield point."""
+        return self.is_sending and not self._is_cancelled
+
     def check_sending(self) -> None:
         """Raise 57014 if the sending statement is cancelled or has timed out. As in PostgreSQL, the client's delays count."""
         if not self.is_sending:
             return
+        if preempted:
+            give_way()
         if self._is_cancelled:
             raise as_error(StatementCancelled())
         started = self._timer.started

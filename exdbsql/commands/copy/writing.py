@@ -16,15 +16,23 @@ from exdbsql.commands.copy.text_format import text_writer
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.value_size import rows_fit
 from exdbsql.schema.values import date_style
 
 ROWS_AT_ONCE: Final = 500
+_BYTES_AT_ONCE: Final = 4 * 2**20
 
 Batches = Iterable[Sequence[tuple[Any, ...]]]
 
 
 def _in_parts(batches: Batches) -> Batches:
-    return (rows[start : start + ROWS_AT_ONCE] for rows in batches for start in range(0, len(rows), ROWS_AT_ONCE))
+    for rows in batches:
+        for start in range(0, len(rows), ROWS_AT_ONCE):
+            part = rows[start : start + ROWS_AT_ONCE]
+            if rows_fit(part, _BYTES_AT_ONCE):
+                yield part
+            else:
+                yield from ([row] for row in part)
 
 
 class RowWriter:

@@ -7,7 +7,9 @@ import psycopg
 import pytest
 from psycopg import errors
 
+from exdbsql.commands.copy import writing
 from exdbsql.commands.result_rows import ResultRows
+from exdbsql.engine.query import prepare
 from exdbsql.schema.base.preemption import is_scheduled
 from exdbsql.server import scheduler
 from exdbsql.session import streams
@@ -95,6 +97,44 @@ def test_batches_give_the_rows_of_the_whole_result(connect, service, small_batch
             assert cursor.rowcount == len(expected)
 
 
+@pytest.mark.parametrize(
+    "wide", ["repeat('x', id * 500)", "ARRAY[repeat('x', id * 500)]", "to_jsonb(repeat('x', id * 500))"]
+)
+@pytest.mark.parametrize("query", ["{}", "SELECT s.* FROM ({}) s"])
+def test_a_batch_ends_when_its_rows_widen(connect, service, wide, query):
+    connect()
+    session = service.database.open_session()
+    session.streams.is_enabled = True
+    _, first, _, more = session.run(query.format(f"SELECT id, CASE WHEN id > 1500 THEN {wide} END FROM t"))
+    assert [len(first), len(more()), len(more())] == [1503, 3, 3]
+    session.close()
+
+
+def test_copy_writes_wide_rows_one_by_one():
+    narrow, wide = [("x",)] * 500, [(None,), *[("x" * 100_000,)] * 99]
+    assert [len(part) for part in writing._in_parts([narrow + wide])] == [500, *[1] * 100]
+
+
+@pytest.mark.parametrize(
+    ("sql", "is_compiled"),
+    [
+        ("SELECT m.a, t.k FROM m JOIN t ON t.id = m.a", False),
+        ("SELECT a + 1, t.k FROM m LEFT JOIN t ON t.id = m.a ORDER BY 1", False),
+        ("SELECT a, (SELECT max(k) FROM t WHERE k < a) FROM m WHERE a IN (SELECT k FROM t)", False),
+        ("SELECT m.a, t.k FROM m JOIN t ON t.k = m.a", True),
+        ("SELECT a FROM m UNION ALL SELECT k FROM t", True),
+        ("SELECT repeat('x', a) FROM m", True),
+        ("SELECT generate_series(1, a) FROM m", True),
+    ],
+)
+def test_the_streaming_form_is_compiled_only_if_the_result_can_be_large(connect, monkeypatch, sql, is_compiled):
+    client, compiled, compile_stream = connect(), [], prepare.compile_stream
+    client.execute("CREATE TABLE m AS SELECT generate_series(1, 20) a")
+    monkeypatch.setattr(prepare, "compile_stream", lambda *given: compiled.append(1) or compile_stream(*given))
+    assert len(client.execute(sql).fetchall()) >= 20
+    assert bool(compiled) == is_compiled
+
+
 CHANGES = [
     "UPDATE t SET k = -k",
     "DELETE FROM t WHERE id % 2 = 0; INSERT INTO t VALUES (0, 500, 1)",
@@ -171,6 +211,12 @@ def test_rows_beyond_the_history_are_discarded():
     assert len(rows.kept) < 50 and rows.kept[rows.offset(10_000 - 25)] == (997,)
     with pytest.raises(Exception, match="can only scan forward"):
         rows.offset(0)
+
+
+def test_the_history_counts_the_wide_row_that_ends_a_batch():
+    rows = ResultRows([], lambda: [(None,), ("x" * 10_000,)], history_bytes=50_000)
+    rows.load(100, 1)
+    assert len(rows.kept) < 10
 
 
 def test_an_error_follows_the_rows_that_were_sent(connect, service):
