@@ -43,7 +43,7 @@ from exdbsql.engine.query.parser.lexical import LiftedText, Literal, lift_litera
 from exdbsql.engine.query.parser.literal_lists import NotUsable, Runs, shortened
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.replanning import ReplanningFunction, Run, depends_on_sizes
-from exdbsql.engine.query.rules.streaming import bounding_tables, may_stream
+from exdbsql.engine.query.rules.streaming import bounding_tables, may_stream, unbounded_columns
 from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter, groups_to_try
@@ -107,7 +107,8 @@ class PreparedStatement:
         prepare_typed: plans a text with given parameter types, for a dictionary under which this plan is valid.
         read: the fast path of a small query.
         stream: the streaming form of a query, which returns an iterator.
-        bounding_stores: for a query, tables whose cross product is at least as large as its result.
+        bounding_stores: for a query, tables whose cross product is about as large as its result at most.
+        unbounded_columns: for a query, the positions at which it may build values of any size.
         short: generates the short form of a change with the given steps, if it has one.
         table_locks: the weak locks that it takes.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
@@ -136,6 +137,7 @@ class PreparedStatement:
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
     stream: Lazy[Run] = field(repr=False, default_factory=Lazy)
     bounding_stores: Lazy[list[TableStore]] = field(repr=False, default_factory=Lazy)
+    unbounded_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
     short: Callable[[int], WriteFastPath | None] = field(repr=False, default=lambda steps: None)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
@@ -391,6 +393,7 @@ class _Plans:
             read=fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, database),
             stream=fast_path(stream),
             bounding_stores=fast_path(_bounding_stores, bound, database),
+            unbounded_columns=Lazy(partial(unbounded_columns, bound)),
             short=cache(
                 lambda steps: fast_path(compile_write, bound, signature, database, planner.catalog, steps).get()
             ),
@@ -488,7 +491,7 @@ def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
 
 
 def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[TableStore] | None:
-    tables = bounding_tables(bound)
+    tables = bounding_tables(bound.query)
     return None if tables is None else list(map(database.table, tables))
 
 

@@ -94,10 +94,11 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         """Register the connection with the service."""
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
-        self._task = Task(self._handler.session.cancellation)
+        session = self._handler.session
+        self._task = Task(session.cancellation, is_sending=session.streams.may_pause)
         self._service.links.add(self)
         disconnect = partial(self._service.in_loop, self._end_by_command)
-        self._handler.session.activity.serve(transport.get_extra_info("peername"), disconnect, self._cancel_by_command)
+        session.activity.serve(transport.get_extra_info("peername"), disconnect, self._cancel_by_command)
         self._descriptor = transport.get_extra_info("socket").fileno()
         receiver = transport if isinstance(transport, TlsTransport) else self
         self._service.selector.readers[self._descriptor] = receiver.data_received, transport

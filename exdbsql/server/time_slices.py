@@ -13,6 +13,8 @@ threads would delay a login or a heartbeat by seconds. The rules:
 6. The newest connection also runs until it has computed for `NEW_S`. An administrator thus overtakes a burst of
    statements that are all still new.
 7. A statement that starts while more than `CROWD` others compete pauses at its first yield point.
+8. A statement that sends a streamed result takes one request for each chunk. It can pause between its batches, and
+   all those requests count as one statement.
 """
 
 import threading
@@ -45,6 +47,7 @@ class Task:
 
     Attributes:
         running: the cancellation state of the session.
+        is_sending: tells whether the session is sending a streamed result (rule 8).
         ran_at: when the request was last seen computing.
         used_s: the request's share of the time during which it computed.
         total_s: the same for all requests of the connection.
@@ -55,6 +58,7 @@ class Task:
 
     running: Cancellation
     connected_at: float = field(default_factory=monotonic)
+    is_sending: Callable[[], bool] = lambda: False
     thread: int = 0
     began_at: float = 0.0
     ran_at: float = 0.0
@@ -69,7 +73,8 @@ class Task:
     @property
     def is_preemptible(self) -> bool:
         """Whether rule 3 allows a pause. Code that can be cancelled holds none of the locks of a commit."""
-        return self.running.thread > 0 and not (self.is_blocked or self.running.requested)
+        thread = self.running.thread
+        return (thread > 0 or (not thread and self.is_sending())) and not (self.is_blocked or self.running.requested)
 
 
 def choose(tasks: list[Task], is_aging: bool, stalled_s: float) -> list[Task]:
@@ -113,7 +118,8 @@ class TimeSlicer:
         """Call `work` in this pool thread, as the next request of `task`."""
         thread = task.thread = threading.get_ident()
         task.began_at = task.ran_at = monotonic()
-        task.used_s = 0.0
+        if not task.is_sending():
+            task.used_s = 0.0
         self._tasks[thread] = task
         current.on_blocking = partial(self._on_blocking, task)
         if self._crowd > CROWD:

@@ -8,36 +8,72 @@ from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Param
 from exdbsql.engine.query.ir.plan import (
+    Aggregate,
     AggregateCall,
-    CteScan,
+    Cut,
+    Derived,
+    Distinct,
+    Filter,
     FunctionScan,
+    Join,
     Limit,
-    ParamRows,
+    LimitWithTies,
+    OneRow,
+    Plan,
+    PointAccess,
     Project,
     ProjectSet,
     Scan,
+    SetOperation,
+    Sort,
     Values,
+    Window,
     walk,
 )
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import VOLATILE
+from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.types.sql_types import BOOLEAN, UUID, SqlType
 
-_MAKES_ROWS: Final = (FunctionScan, ProjectSet, CteScan, Values, ParamRows)
 _WITHOUT_SESSION: Final = frozenset({"random", "gen_random_uuid", "clock_timestamp", "timeofday"})
 
 
-def bounding_tables(bound: BoundStatement) -> list[str] | None:
-    """Tables whose cross product is at least as large as the result, or None if the query can make rows or values."""
-    tables = []
-    for part in walk(bound.query):
-        if isinstance(part, Scan):
-            tables.append(part.table)
-        elif isinstance(part, _MAKES_ROWS) or (
-            isinstance(part, Project) and not all(isinstance(one, (Column, Param, Const)) for one in part.exprs)
-        ):
-            return None
-    return tables
+def unbounded_columns(bound: BoundStatement) -> tuple[int, ...]:
+    """The result columns in which the query may build values of any size. Stored values take no further memory."""
+    if not any(map(_builds_values, walk(bound.query))):
+        return ()
+    return tuple(at for at, column in enumerate(bound.columns) if not _is_narrow(column.type))
+
+
+def _builds_values(part: object) -> bool:
+    if isinstance(part, Project):
+        return not all(isinstance(one, (Column, Param, Const)) or _is_narrow(one.type) for one in part.exprs)
+    return isinstance(part, (FunctionScan, ProjectSet, Values))
+
+
+def _is_narrow(kind: SqlType | None) -> bool:
+    return kind is not None and not kind.is_array and (kind.is_numeric or kind.is_temporal or kind in (BOOLEAN, UUID))
+
+
+@recursive
+def bounding_tables(plan: Plan | None) -> list[str] | None:
+    """Tables whose cross product is about as large as the result at most, or None if the plan can make more rows."""
+    match plan:
+        case OneRow() | Aggregate(scalar=True) | Scan(access=PointAccess()):
+            return []
+        case Scan():
+            return [plan.table]
+        case Project() | Filter() | Sort() | Cut() | Limit() | LimitWithTies() | Distinct() | Aggregate() | Window():
+            return bounding_tables(plan.child)
+        case Derived():
+            return bounding_tables(plan.plan)
+        case Join(kind="inner" | "left", right_unique=True):
+            return bounding_tables(plan.left)
+        case Join() | SetOperation():
+            left, right = bounding_tables(plan.left), bounding_tables(plan.right)
+            return None if left is None or right is None else left + right
+    return None
 
 
 def may_stream(bound: BoundStatement, dictionary: Dictionary) -> bool:

@@ -141,6 +141,30 @@ def test_statements_have_yield_points(database, monkeypatch, sql):
     preempted[threading.get_ident()] = None  # monkeypatch deletes it
 
 
+@pytest.mark.parametrize("sql", ["{}", "COPY ({}) TO STDOUT"])
+def test_sending_a_result_can_pause_and_counts_as_one_statement(service, monkeypatch, sql):
+    run, seen = service.time_slices.run, []
+
+    def run_preempted(task, work):
+        def preempt_and_work():
+            if was_sending:
+                observe = lambda: seen.append((task.running.thread, task.is_preemptible, task.used_s >= 1000))
+                with service.time_slices._lock:  # the timer would withdraw the request to pause
+                    preempted[task.thread] = observe
+                    client_session.streams.check_sending()
+            return work()
+
+        was_sending, task.used_s = task.is_sending(), 1000
+        return run(task, preempt_and_work)
+
+    with connect(service, "postgresql") as client:
+        (client_session,) = [link._handler.session for link in list(service.links)]
+        monkeypatch.setattr(service.time_slices, "run", run_preempted)
+        client.pgconn.send_query(sql.format("SELECT generate_series(1, 1000000000000)").encode())
+        eventually(lambda: seen)
+    assert seen[0] == (0, True, True)
+
+
 def tasks(*fields):
     """Paused tasks. The first has the newest connection."""
     return [
