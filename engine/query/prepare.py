@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
+from sys import getsizeof
 from time import perf_counter
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -115,6 +116,7 @@ class PreparedStatement:
         is_short: whether it finishes quickly and never blocks.
         sequence_demand: for a short change, the number of values that it takes, by sequence.
         is_index_read: whether it reads one index range and never blocks.
+        size_bytes: an estimate of the memory that it takes.
     """
 
     kind: str
@@ -144,6 +146,7 @@ class PreparedStatement:
     is_index_read: Lazy[bool] = field(repr=False, default_factory=Lazy)
     sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
+    size_bytes: int = 0
 
     def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:
         """Execute the statement and return its rows, or the count of changed rows if it has no result columns.
@@ -193,6 +196,7 @@ class Planner:
 
     Attributes:
         lasting: the plans that may outlive DDL.
+        make_room: called with the size of a new plan before it is cached. It may call `forget`.
     """
 
     def __init__(
@@ -202,6 +206,7 @@ class Planner:
         self.user_functions = user_functions or UserFunctions()
         self.catalog = catalog
         self.lasting: LastingShapes[PreparedStatement] = LastingShapes()
+        self.make_room: Callable[[int], None] = lambda size: None
         self._plans: _Plans | None = None
 
     def current(self) -> _Plans:
@@ -266,7 +271,10 @@ class Planner:
 
     def forget(self) -> None:
         """Discard all plans, for example after a change to the user-defined functions."""
-        self.lasting, self._plans = LastingShapes(), None
+        lasting, plans, self.lasting, self._plans = self.lasting, self._plans, LastingShapes(), None
+        lasting.clear()  # a plan that a session still holds may refer to these caches
+        if plans is not None:
+            plans.clear()
 
 
 class _Plans:
@@ -285,6 +293,11 @@ class _Plans:
         self._texts: dict[str, Bound] = {}
         self._shapes: dict[ShapeKey, Shape[PreparedStatement]] = {}
         self._long_shapes: dict[ShapeKey, Shape[PreparedStatement]] = {}
+
+    def clear(self) -> None:
+        """Discard all statements."""
+        for statements in (self._texts, self._shapes, self._long_shapes):
+            statements.clear()
 
     def holds(self, dependencies: PlanDependencies) -> bool:
         """Whether a plan is valid for these definitions."""
@@ -333,6 +346,7 @@ class _Plans:
         statement = shape.find(lifted.literals) if shape is not None else None
         if statement is None:
             statement, pinned = self._compile(sql, lifted, types)
+            self._planner.make_room(statement.size_bytes)
             if shape is None:
                 make_room(shapes, _CACHED_LONG_SHAPES if is_long else CACHED_SHAPES)
                 shape = shapes.setdefault(key, Shape())
@@ -411,6 +425,7 @@ class _Plans:
             is_index_read=Lazy(partial(is_index_read, bound)),
             sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
             is_short=Lazy(partial(is_short, bound, database.dictionary)),
+            size_bytes=_plan_bytes(sql, function.source, len(context.slots) + len(bound.columns)),
         )
         return statement, {i for i in range(count) if context.slots[i].pinned}
 
@@ -483,6 +498,11 @@ class _Plans:
             table_locks=inner.statement.table_locks,
         )
         return Bound(statement, inner.literals, sql, inner.dictionary)
+
+
+def _plan_bytes(sql: str, source: str, values: int) -> int:
+    """Fitted to what tracemalloc reports. `values` counts literals, parameters and result columns."""
+    return 22_000 + 3 * getsizeof(sql) + 10 * len(source) + 350 * values
 
 
 def _stream(bound: BoundStatement, database: Catalog) -> Run | None:

@@ -4,11 +4,11 @@ Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 """
 
 from collections.abc import Callable, Iterator
-from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from uuid import UUID, uuid4
 
 from exdbsql.engine.txn.sequences import Position, SequenceValues, after_value
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import did_you_mean, fold, truncate_name
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import OperationalError, ProgrammingError
@@ -355,7 +355,7 @@ class Sequences:
         raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
 
 
-@lru_cache(1024)
+@text_cache(1024)
 def plain_name(text: str) -> str:
     """The name that a text means: folded unless quoted, ``public.`` taken away."""
     name = text.strip().removeprefix("public.").removeprefix('"public".')

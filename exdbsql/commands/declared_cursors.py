@@ -73,6 +73,7 @@ class OpenCursor:
         is_binary: whether FETCH sends binary values in a simple query of PostgreSQL's protocol.
         position: 0 before the first row; the row count plus 1 after the last.
         opened_at: seconds since the epoch.
+        parameter_bytes: the size of the values of a Bind message.
     """
 
     text: str
@@ -84,6 +85,7 @@ class OpenCursor:
     is_binary: bool = False
     position: int = 0
     opened_at: float = field(default_factory=time)
+    parameter_bytes: int = 0
 
     def result(self, session: CommandSession) -> ResultRows:
         """The result of the query."""

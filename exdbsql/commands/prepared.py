@@ -42,6 +42,11 @@ class Prepare:
     prepared_at: float = field(default_factory=time, kw_only=True, compare=False)
 
     @property
+    def size_bytes(self) -> int:
+        """An estimate of the memory that it keeps."""
+        return len(self.name) + len(self.text) + len(self.source)
+
+    @property
     def is_from_sql(self) -> bool:
         """Whether PREPARE made it, and not the Parse message."""
         return type(self) is Prepare

@@ -8,11 +8,11 @@ import re
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from functools import lru_cache
 from math import isfinite
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 
 Check = Callable[[str, str], str]
@@ -142,7 +142,7 @@ def number_text(number: float, type_name: str) -> str:
     return str(round(number)) if type_name == "integer" else f"{number:g}"
 
 
-@lru_cache(maxsize=64)
+@text_cache(64)
 def amount(value: str, unit: str) -> float:
     """The number of units in a checked value."""
     return _read_number("", value, unit, reads_octal=False)

@@ -3,8 +3,9 @@
 :mod:`exdbsql.commands.setting_definitions` lists the settings.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Final, TypeVar
 
 from exdbsql.commands.setting_definitions import CUSTOM, MESSAGE_LEVELS, SETTINGS, find_setting, unknown_setting
@@ -28,6 +29,7 @@ class Values:
 
 
 _NOTHING_SET: Final = Values({}, {})
+_SHORT_VALUE: Final = 64
 _IDENTITY: Final = ("role", "session_authorization")
 
 
@@ -40,6 +42,7 @@ class Settings:
         changed: called after every change.
         selected_role, session_user: the roles that the settings "role" and "session_authorization" select.
         current_user: the role whose privileges apply. It is `selected_role`, except within `run_as`.
+        check_growth: called with the size of a new custom setting or of a long value. It may raise.
         check_identity: called with the name and value before one of those two is set.
         identity_changed: called when one of those roles has changed.
         is_restricted: whether a security-restricted operation is running.
@@ -52,6 +55,7 @@ class Settings:
         "_defaults",
         "before",
         "changed",
+        "check_growth",
         "check_identity",
         "current_user",
         "identity_changed",
@@ -71,6 +75,7 @@ class Settings:
         self._defaults = {"role": "none", "session_authorization": SUPERUSER}
         self.current_user = self.selected_role = self.session_user = SUPERUSER
         self._acting: str | None = None
+        self.check_growth: Callable[[int], None] = lambda size: None
         self.check_identity: Callable[[str, str], None] = lambda name, value: None
         self.identity_changed: Callable[[], None] = lambda: None
         self.is_restricted = False
@@ -168,7 +173,10 @@ class Settings:
         new = None if value is None else setting.check(name, value)
         if name == "datestyle" and new is not None:
             new = str(parse_date_style(new, parse_date_style(self.get(name))))
-        if setting is CUSTOM and name not in self._custom:
+        is_new = setting is CUSTOM and name not in self._custom
+        if is_new or (new is not None and len(new) > _SHORT_VALUE):
+            self.check_growth(len(name) + len(new or ""))
+        if is_new:
             self._custom |= {name}
         if name == "session_authorization":
             self.set("role", None if new is None else "none", local=local, in_transaction=in_transaction)
@@ -235,6 +243,21 @@ class Settings:
         before, self.before = self.before, None
         if before is not None:
             self.go_back(before if undo else Values(self.values.session, {}))
+
+    def held_sizes(self, saved: Iterable[Values]) -> Iterator[int]:
+        """The lengths of the custom names, and of the values that are current or that a rollback may restore."""
+        yield from map(len, self._custom)
+        seen: set[int] = set()
+        for values in chain((self.values, self.before or _NOTHING_SET), saved):
+            for value in (*values.session.values(), *values.local.values()):
+                if id(value) not in seen:
+                    seen.add(id(value))
+                    yield len(value)
+
+    def drop_custom(self) -> None:
+        """Free the custom settings of a session that has ended."""
+        kept = {name: value for name, value in self.values.session.items() if name not in self._custom}
+        self.values, self._custom = Values(kept, {}), frozenset()
 
     def all(self) -> list[tuple[str, str]]:
         """Every setting with its value, by name."""

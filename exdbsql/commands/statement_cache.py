@@ -3,15 +3,18 @@
 All sessions of a database share one cache. The key is the exact text, because applications repeat a few statements. The
 planner has a second cache for statements that differ only in literals. An entry belongs to one dictionary. After
 DDL it is made anew from the planner's statement, which is planned again only if its own objects have changed.
+A `CacheBudget` bounds the bytes of both caches.
 """
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from sys import getsizeof
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from exdbsql.commands.binding import fast_binder
+from exdbsql.commands.cache_budget import CacheBudget
 from exdbsql.commands.control import Control, parse_control
 from exdbsql.commands.executemany import run_inserts
 from exdbsql.commands.roles import AccessText
@@ -59,6 +62,8 @@ _TYPE_ERRORS: Final = frozenset(
 )
 _IDLE_PATHS: Final = 256
 """Search paths whose plans are kept while no session uses them."""
+_ENTRY_BYTES: Final = 1000
+_LITERAL_BYTES: Final = 64
 SMALL_BATCH: Final = 8
 _TYPED_PLANS: Final = 64
 """Typed plans that are kept for one text."""
@@ -329,22 +334,28 @@ class StatementCache:
     """The statement cache of one catalog. It is thread-safe because each step is one atomic dict operation."""
 
     def __init__(
-        self, catalog: Catalog, user_functions: UserFunctions | None = None, path: SearchPath = DEFAULT_PATH
+        self,
+        catalog: Catalog,
+        budget: CacheBudget,
+        user_functions: UserFunctions | None = None,
+        path: SearchPath = DEFAULT_PATH,
     ) -> None:
-        self.path = path
+        self.path, self._budget = path, budget
         self._other_paths: dict[SearchPath, StatementCache] = {}
         self._in_use: WeakValueDictionary[SearchPath, StatementCache] = WeakValueDictionary()
         self._catalog = catalog
         self.user_functions = user_functions or UserFunctions()
         self._planner = Planner(catalog, self.user_functions, path)
+        self._planner.make_room = budget.add_plan
         self.planned: dict[str, PlannedStatement] = {}
         self._authorized: dict[object, dict[str, PlannedStatement]] = {}
         self._last_found: tuple[str, PlannedStatement] | None = None
-        self._once: dict[str, bool] = {}
+        self._once: dict[int, bool] = {}
         self._bases: dict[int, PlannedStatement] = {}
         self._only_typed: dict[str, Placeholders] = {}
         self._controls: dict[str, Control] = {}
         self._dictionary = catalog.dictionary
+        budget.register(self)
 
     def prepare(
         self, sql: str, *, keep: bool = True, parameters: Parameters = None
@@ -374,7 +385,7 @@ class StatementCache:
         control = parse_control(sql)
         if control is not None:
             if not isinstance(control, AccessText):  # which may contain a password
-                _remember(self._controls, sql, control)
+                self._keep(self._controls, sql, control)
             return control
         if is_ddl(first_keywords(sql)):
             return _read_ddl(sql, self._catalog.dictionary, self.path)
@@ -392,11 +403,19 @@ class StatementCache:
                 raise
             placeholders = self._planner.placeholders(sql)
             planned = self._typed_plan(sql, placeholders, parameters)
-            _remember(self._only_typed, sql, placeholders)
+            self._keep(self._only_typed, sql, placeholders)
             return planned
         if keep:
-            _remember(self.planned, sql, planned)
+            self._keep(self.planned, sql, planned, len(planned.literals))
         return planned
+
+    def _keep(self, cache: dict[str, Any], sql: str, entry: object, literals: int = 0) -> None:
+        self._budget.add_text(_ENTRY_BYTES + 2 * getsizeof(sql) + _LITERAL_BYTES * literals)
+        _remember(cache, sql, entry)
+
+    def for_catalog(self, catalog: Catalog, path: SearchPath) -> "StatementCache":
+        """A new cache within the same budget."""
+        return StatementCache(catalog, self._budget, self.user_functions, path)
 
     def for_path(self, path: SearchPath) -> "StatementCache":
         """The cache that the sessions with a search path share."""
@@ -404,7 +423,7 @@ class StatementCache:
             return self
         found = self._in_use.get(path)
         if found is None:
-            found = self._in_use.setdefault(path, StatementCache(self._catalog, self.user_functions, path))
+            found = self._in_use.setdefault(path, self.for_catalog(self._catalog, path))
         _remember(self._other_paths, path, found, _IDLE_PATHS)
         return found
 
@@ -444,10 +463,10 @@ class StatementCache:
         planned = self.find_shape(sql)
         if planned is None:
             return None
-        if self._once.pop(sql, False):
-            _remember(self.planned, sql, planned)
+        if self._once.pop(hash(sql), False):
+            self._keep(self.planned, sql, planned, len(planned.literals))
         else:
-            _remember(self._once, sql, True)
+            _remember(self._once, hash(sql), True)
         return planned
 
     def _of(self, bound: Bound) -> PlannedStatement:
@@ -460,10 +479,20 @@ class StatementCache:
 
     def forget_plans(self) -> None:
         """Discard the plans of all search paths."""
-        self._other_paths.clear()
         for cache in self._of_all_paths():
-            cache._planner.forget()
-            cache._clear()
+            cache.evict_plans()
+
+    def evict_plans(self) -> None:
+        """Discard the plans of this search path, and the caches of unused paths."""
+        self._other_paths.clear()
+        self._planner.forget()
+        self._clear_texts()
+        self._bases.clear()
+
+    def evict_texts(self) -> None:
+        """Discard the texts of this search path. Their plans stay."""
+        self._controls.clear()
+        self._clear_texts()
 
     def forget(self) -> None:
         """After DDL, release the statements that hold dropped tables."""
@@ -476,13 +505,16 @@ class StatementCache:
 
     def _clear(self) -> None:
         self._dictionary = self._catalog.dictionary
+        self._clear_texts()
+        self._bases.clear()
+
+    def _clear_texts(self) -> None:
         self.planned.clear()
         for authorized in list(self._authorized.values()):
             authorized.clear()
         self._once.clear()
         self._only_typed.clear()
         self._last_found = None
-        self._bases.clear()
 
 
 def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = None) -> None:

@@ -13,6 +13,7 @@ from typing import Final, Self
 from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import LEVEL_2_DDL
 from exdbsql.cluster.threads import callbacks
+from exdbsql.commands.cache_budget import CacheBudget
 from exdbsql.commands.statement_cache import DdlText, StatementCache
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.notifications import NotificationBroker, Sent
@@ -70,7 +71,9 @@ class Database:
         self.name = name
         self.engine = engine
         engine.name = name
-        self.statements = StatementCache(engine, path=SearchPath(default_database=name))
+        self.statements = StatementCache(
+            engine, CacheBudget(engine.memory_limit), path=SearchPath(default_database=name)
+        )
         self.locks = LockManager(replication)
         self.broker = NotificationBroker() if replication is None else replication.log.broker
         self.statistics = Statistics()

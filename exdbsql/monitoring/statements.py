@@ -6,6 +6,7 @@ and spends credit only on calls that were fast.
 """
 
 from math import inf, sqrt
+from sys import getsizeof
 from time import time
 from typing import Final, NamedTuple
 
@@ -14,6 +15,7 @@ from exdbsql.monitoring.query_text import normalize
 from exdbsql.schema.base.locks import new_reentrant_lock
 
 MAX_SHAPES: Final = 5000
+MAX_TEXT_BYTES: Final = 8 * 2**20
 TIMED_FIRST: Final = 100
 """This many calls of a shape are timed before it earns credit."""
 CREDIT: Final = 255
@@ -101,6 +103,7 @@ class StatementStatistics:
         self.evictions = 0
         self.reset_at = time()
         self._entries: dict[ShapeKey, Usage] = {}
+        self._text_bytes = 0
         self._lock = new_reentrant_lock()
 
     def entries(self) -> dict[ShapeKey, Usage]:
@@ -114,10 +117,11 @@ class StatementStatistics:
         with self._lock:
             entries = self._entries
             if key not in entries:
-                if len(entries) >= MAX_SHAPES:
+                if len(entries) >= MAX_SHAPES or self._text_bytes > MAX_TEXT_BYTES:
                     self.evictions += 1
-                    self.remove(sorted(entries, key=lambda one: entries[one].calls)[: MAX_SHAPES // 10])
+                    self.remove(sorted(entries, key=lambda one: entries[one].calls)[: len(entries) // 10])
                 entries[key] = Usage(query)
+                self._text_bytes += getsizeof(query)
             return entries[key]
 
     def remove(self, keys: list[ShapeKey]) -> None:
@@ -125,6 +129,7 @@ class StatementStatistics:
         with self._lock:
             for key in keys:
                 if (usage := self._entries.pop(key, None)) is not None:
+                    self._text_bytes -= getsizeof(usage.query)
                     usage.is_removed = True
                     usage.set_credit(0)
 

@@ -249,7 +249,7 @@ class MessageHandler:
 
     def close(self) -> None:
         """Roll back and close the session."""
-        self._portal = self._copy_in = None
+        self._portal = self._copy_in = self._unnamed = None
         self.session.close()
 
     def _take_output(self) -> bytes:
@@ -309,6 +309,8 @@ class MessageHandler:
                 f'prepared statement "{key}" already exists', sqlstate=states.DUPLICATE_PREPARED_STATEMENT
             )
         else:
+            if statement.word not in ENDS_TRANSACTION:
+                session.check_held(len(name) + len(sql))
             session.prepared[key] = NamedStatement(
                 key, (), statement.text, statement, source=statement.source, parameter_types=statement.type_names
             )
@@ -334,9 +336,14 @@ class MessageHandler:
             statement.plan_again(session)
         if len(result_formats) > 2 and statement.plan is not None and statement.plan.gives_rows:
             self._row_format(statement.plan.shape, result_formats)  # checks the number of formats
-        portal = Portal(statement, values, result_formats, sum(map(len, filter(None, fields))) <= FEW_BYTES)
+        size = sum(map(len, filter(None, fields)))
+        portal = Portal(statement, values, result_formats, size <= FEW_BYTES)
         if name:
-            session.block.cursors[key] = BoundCursor(statement.source, statement.shape(session), portal=portal)
+            if statement.word not in ENDS_TRANSACTION:
+                session.check_held(len(name) + size)
+            session.block.cursors[key] = BoundCursor(
+                statement.source, statement.shape(session), parameter_bytes=size, portal=portal
+            )
         else:
             self._portal = portal
         self._out += backend.BIND_COMPLETE
@@ -494,7 +501,7 @@ class MessageHandler:
         if rows is None:
             if session.notices:
                 self._send_notices()
-            self._out += _completion(shape, count)
+            self._out += _completion(shape.kind, count)
             if statement.word in ENDS_TRANSACTION:
                 self._portal = None
             return
@@ -554,7 +561,7 @@ class MessageHandler:
             return
         if portal.cursor is not None:
             portal.cursor.position = end if is_suspended else end + 1
-        self._out += backend.PORTAL_SUSPENDED if is_suspended else _completion(shape, count - first)
+        self._out += backend.PORTAL_SUSPENDED if is_suspended else _completion(shape.kind, count - first)
 
     def _begin_batches(self, portal: Portal, limit: int) -> None:
         if portal.rows is not None and portal.rows.more is not None:
@@ -577,7 +584,7 @@ class MessageHandler:
         session.streams.end_sending(portal.statement.text)
         if portal.cursor is not None:
             portal.cursor.position = at if at == end else at + 1
-        self._out += backend.PORTAL_SUSPENDED if at == end else _completion(shape, at - first)
+        self._out += backend.PORTAL_SUSPENDED if at == end else _completion(shape.kind, at - first)
 
     def _send_notices(self, sqlstate: str = "") -> None:
         """Send the waiting notices, or only those with a SQLSTATE."""
@@ -703,8 +710,8 @@ _STEPS: Final[dict[int, Callable[[MessageHandler, Message], None]]] = {
 
 
 @lru_cache(maxsize=1024)
-def _completion(shape: Shape, count: int) -> bytes:
-    return backend.command_complete(shape.tag(count))
+def _completion(kind: str, count: int) -> bytes:
+    return backend.command_complete(Shape(kind).tag(count))
 
 
 def _check_same_types(described: Shape, actual: Shape) -> None:

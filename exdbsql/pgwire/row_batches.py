@@ -5,12 +5,13 @@ Its source depends only on the category of each column.
 """
 
 from collections.abc import Callable, Sequence
-from functools import lru_cache, partial
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.common.binary_values import INT16, INT32, NULL
 from exdbsql.common.result import Row
 from exdbsql.engine.mvcc.generated_code import define
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.types.sql_types import SqlType
 
 _BYTES: Final = "latin-1"
@@ -48,7 +49,7 @@ def _conversion(kind: SqlType | None) -> str:
     return _NUMERIC if kind.name == "numeric" else _GENERAL
 
 
-@lru_cache(maxsize=256)
+@text_cache(256)
 def _generate(conversions: tuple[str, ...]) -> Callable[..., bytes]:
     count = len(conversions)
     values = "".join(f"v{n}, " for n in range(count))

@@ -33,6 +33,7 @@ from exdbsql.session.session import Session
 
 Decoder = Callable[[bytes], Any]
 
+_VALUE_BYTES: Final = 200
 _UNSPECIFIED: Final = (0, 705)
 _NO_ROWS: Final = Shape("")
 
@@ -186,6 +187,13 @@ class NamedStatement(Prepare):
     """An entry of `Session.prepared`: Parse and PREPARE share their names, so DEALLOCATE applies to both."""
 
     statement: ParsedStatement
+
+    @property
+    def size_bytes(self) -> int:
+        """An estimate of the memory that it keeps."""
+        plan = self.statement.plan
+        values = len(self.statement.oids) + len(plan and plan.shape.columns or ())
+        return len(self.name) + len(self.text) + len(self.source) + _VALUE_BYTES * values
 
 
 def from_sql(session: Session, prepared: Prepare) -> ParsedStatement:

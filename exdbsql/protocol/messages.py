@@ -32,12 +32,12 @@ The node caches prepared statements by text, so there is no prepare operation.
 import struct
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.common.result import ColumnInfo, Shape
 from exdbsql.schema import errors
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
 from exdbsql.schema.types import codec
 
@@ -367,19 +367,23 @@ def error_from_wire(value: Any) -> Error:
 # --- results ---------------------------------------------------------------------------------------------------------
 
 
-@lru_cache(maxsize=1024)
+def _length_of(shape: Shape) -> int:
+    return 16 * len(shape.columns or ())
+
+
+@text_cache(1024, _length_of)
 def shape_to_wire(shape: Shape) -> list[Any]:
     """Kind and columns of a result."""
     return [shape.kind, None if shape.columns is None else columns_to_wire(shape.columns)]
 
 
-@lru_cache(maxsize=1024)
+@text_cache(1024, _length_of)
 def pack_shape(shape: Shape) -> bytes:
     """The shape of a compact reply."""
     return codec.pack(shape_to_wire(shape))
 
 
-@lru_cache(maxsize=1024)
+@text_cache(1024)
 def unpack_shape(data: bytes) -> Shape:
     """Inverse of :func:`pack_shape`."""
     return shape_from_wire(codec.unpack(data))

@@ -10,6 +10,7 @@ from time import monotonic
 from typing import Final
 
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.caches import evict_caches
 from exdbsql.session.process_memory import release_free_memory, resident_bytes
 
 log = logging.getLogger("exdbsql.service")
@@ -64,6 +65,7 @@ class MemoryBudget:
             self._wants_release, self._release_at = False, now + _RELEASE_PAUSE_S
             if resident > self._full_bytes:
                 engine.forget_scans()
+                evict_caches()
                 gc.collect()  # a dropped table is part of reference cycles
             release_free_memory()
             resident = resident_bytes()

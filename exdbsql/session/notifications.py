@@ -1,7 +1,7 @@
 """LISTEN, UNLISTEN and NOTIFY for one session. All three take effect when the transaction commits."""
 
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from time import monotonic
 from typing import Final
 
@@ -52,6 +52,11 @@ class SessionNotifications:
     def channels(self) -> list[str]:
         """The channels that the session listens to."""
         return sorted(channel for _, channel in self._queue.channels)
+
+    def held_sizes(self) -> Iterator[int]:
+        """The lengths of the channels that the session listens to, or will after its commit."""
+        yield from (len(channel) for _, channel in self._queue.channels)
+        yield from (len(channel) for channel, action in self.pending if action is True)
 
     # Transactions
 

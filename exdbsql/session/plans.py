@@ -14,7 +14,7 @@ from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.resolution import WITH_NAMES, resolved_statement
 from exdbsql.commands.roles import AccessText, hide_passwords
 from exdbsql.commands.settings import Settings
-from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
+from exdbsql.commands.statement_cache import DdlText, PlannedStatement
 from exdbsql.commands.truncate import named_table
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.ddl.rebase import rebase
@@ -148,7 +148,7 @@ class SessionPlans:
         else:
             below = private or self._engine
             self.catalog = below if temporary is None else SessionCatalog(below, temporary)
-            self.statements = StatementCache(self.catalog, self._database.statements.user_functions, self.path)
+            self.statements = self._database.statements.for_catalog(self.catalog, self.path)
         # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
         identity = self.authorization.identity
         if self._is_provisional or (identity is not None and private is not None):

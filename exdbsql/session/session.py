@@ -40,6 +40,7 @@ from exdbsql.session.consistency import Consistency
 from exdbsql.session.coordination import SessionCoordination
 from exdbsql.session.databases import check_database_statement, chosen_database
 from exdbsql.session.forecast import Forecast
+from exdbsql.session.held_state import HeldState
 from exdbsql.session.memory_budget import HISTORY_BYTES
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.pipeline import Pipeline
@@ -84,7 +85,8 @@ class Session:
         plans = self.plans = SessionPlans(database, self.settings, block, guard, self.notice)
         timer = self.timer = StatementTimer(self, database.statistics)
         committer = Committer(self.settings, block, locks, guard, timer, self.consistency)
-        utilities = Utilities(self, database, block, guard, timer, committer)
+        self.check_held = self.settings.check_growth = HeldState(database.engine, block, self.prepared).check_growth
+        utilities = Utilities(self, database, block, guard, timer, committer, self.check_held)
         pipeline = self.pipeline = Pipeline(block, locks, guard, timer, self.consistency, plans, committer, utilities)
         self.streams = pipeline.streams
         self.history_bytes: int | None = None
@@ -280,6 +282,8 @@ class Session:
         self.streams.close()
         self.block.locks.close()
         self.block.temporary.forget()
+        self.prepared.clear()  # a session is part of reference cycles, so it may outlive its client for long
+        self.settings.drop_custom()
         self._running.end()
         self._database.watch.set(self._running, Limits())
         self._database.forget(self)

@@ -5,7 +5,7 @@ first statement takes the snapshot, so an explicit block may have no engine tran
 is *failed* until ROLLBACK or ROLLBACK TO SAVEPOINT.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from exdbsql.commands.control import Modes
@@ -340,6 +340,12 @@ class TransactionBlock:
                 self.locks.mark(),
             )
         )
+
+    def held_sizes(self) -> Iterator[int]:
+        """Estimates of the bytes in each savepoint and each setting."""
+        for savepoint in self._savepoints:
+            yield len(savepoint.name)
+        yield from self._settings.held_sizes(savepoint.values for savepoint in self._savepoints)
 
     def release(self, name: str) -> None:
         """RELEASE: forget the savepoint and all later ones.

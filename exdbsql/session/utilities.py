@@ -12,6 +12,7 @@ from exdbsql.commands.control import (
     Commit,
     Control,
     CreateTableAs,
+    Listen,
     Modes,
     Release,
     Rollback,
@@ -19,6 +20,7 @@ from exdbsql.commands.control import (
     SetSavepoint,
 )
 from exdbsql.commands.declared_cursors import Declare
+from exdbsql.commands.prepared import Prepare
 from exdbsql.commands.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
@@ -39,6 +41,7 @@ _PLAIN_BEGIN: Final = Begin(Modes())
 _PLAIN_COMMIT: Final = Commit()
 _TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
 _MOST_CONTROLS: Final = 64
+_LONGEST_CONTROL: Final = 4096
 
 
 class Utilities:
@@ -56,14 +59,15 @@ class Utilities:
         guard: ConcurrencyGuard,
         timer: StatementTimer,
         committer: Committer,
+        check_held: Callable[[int], None],
     ) -> None:
         self.controls: dict[str, Callable[[str], Answer]] = {}
         self._session, self._database, self._block, self._guard, self._timer = session, database, block, guard, timer
-        self._commit = committer.commit
+        self._commit, self._check_held, self._engine = committer.commit, check_held, database.engine
 
     def run(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
         """Run a parsed statement."""
-        if isinstance(statement, _TRANSACTION_CONTROL):
+        if isinstance(statement, _TRANSACTION_CONTROL) and len(sql) <= _LONGEST_CONTROL:
             self._remember_control(sql, statement)
         answer = self._run(sql, statement, parameters)
         if self._block.locks.active and not self._block.is_open:
@@ -92,7 +96,7 @@ class Utilities:
 
     def _run_savepoint(self, statement: SetSavepoint | Release, sql: str) -> Answer:
         block = self._block
-        if block.failed or self._timer.untimed_above:
+        if block.failed or self._timer.untimed_above or self._engine.allowed_growth is not None:
             return self._run_control(statement, sql)
         try:
             if isinstance(statement, Release):
@@ -127,6 +131,10 @@ class Utilities:
         try:
             if not isinstance(statement, (Commit, Rollback, RollbackTo)):
                 self._block.check_not_failed()
+            if isinstance(statement, (SetSavepoint, Prepare, Declare)) or (
+                isinstance(statement, Listen) and statement.listens
+            ):
+                self._check_held(len(sql))
             if self._guard.date_style is not DEFAULT:
                 return self._guard.date_style.run(run_utility, self._session, self._database, statement)
             return run_utility(self._session, self._database, statement)

@@ -15,9 +15,9 @@ The terms "id", "key name", "constraint name", "parent" and "materialized" only 
 """
 
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
 from typing import Any, Final
 
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, bare_name, schema_of, split_name, stored_name
 from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Grant
@@ -114,7 +114,7 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         yield from _token_terms(value.query, split_name(key)[0])
 
 
-@lru_cache(maxsize=4096)
+@text_cache(4096)
 def expression_terms(text: str, database: str) -> tuple[Term, ...]:
     """The relations and types that an expression of a database may name."""
     if not any(sign in text for sign in _SIGNS_OF_REFERENCES):

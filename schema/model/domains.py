@@ -4,9 +4,9 @@ A column of a domain has the base type and refers to the domain. The engine enfo
 them as rules of the table (`expanded`).
 """
 
-from functools import lru_cache
 from typing import Final
 
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.model.expressions import with_renamed_column
@@ -16,7 +16,7 @@ from exdbsql.schema.types.domain_types import Domain
 VALUE: Final = "value"
 """The name of the tested value in a domain's constraints."""
 
-_over_column: Final = lru_cache(maxsize=1024)(with_renamed_column)
+_over_column: Final = text_cache(1024)(with_renamed_column)
 
 
 def expanded(table: Table) -> Table:

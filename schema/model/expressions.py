@@ -8,10 +8,10 @@ checks functions and types.
 
 from collections.abc import Collection
 from decimal import Decimal
-from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.base.identifiers import did_you_mean, fold, quote_name, quote_text, truncate_name
 from exdbsql.schema.base.overrides import bind_stored
@@ -76,7 +76,7 @@ def generated_expression(
     return made
 
 
-@lru_cache(maxsize=1024)
+@text_cache(1024)
 def referenced_columns(expression: str) -> tuple[str, ...]:
     """The columns that a canonical expression refers to, each once, in order of appearance."""
     return tuple(dict.fromkeys(column.parts[-1] for column in _columns(expression)))
@@ -94,13 +94,13 @@ def with_renamed_column(expression: str, name: str, new_name: str) -> str:
     return expression
 
 
-@lru_cache(maxsize=1024)
+@text_cache(1024)
 def called_function(expression: str) -> str | None:
     """The name of the function that a canonical expression consists of a call to, or None."""
     return called_name(expression)
 
 
-@lru_cache(maxsize=1024)
+@text_cache(1024)
 def referenced_sequences(expression: str) -> frozenset[str]:
     """The sequences that a canonical expression takes values from: ``nextval('s')``, ``currval``, ``setval``."""
     found = set()
@@ -128,7 +128,7 @@ def _sequence_name(text: str) -> str:
     return truncate_name(last[1:-1].replace('""', '"') if last.startswith('"') else fold(last))
 
 
-@lru_cache(maxsize=1024)
+@text_cache(1024)
 def referenced_types(expression: str) -> frozenset[str]:
     """The types, other than built-in ones, that a canonical expression refers to in casts."""
     return types_below(_parse(expression))

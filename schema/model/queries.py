@@ -1,8 +1,7 @@
 """Normalizes the query of a view and finds the relations that it reads."""
 
-from functools import lru_cache
-
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.errors import ProgrammingError
@@ -26,7 +25,7 @@ def parse_stored_query(query: str) -> nodes.Query:
     return bind_stored(parse_query, query)
 
 
-@lru_cache(maxsize=256)
+@text_cache(256)
 def read_relations(query: str) -> frozenset[str]:
     """The tables and views that a canonical query reads, other than those that it names with a system schema."""
     tables = table_nodes(parse_stored_query(query))
@@ -56,7 +55,7 @@ def table_nodes(root: nodes.Node) -> list[nodes.TableRef]:
     return found
 
 
-@lru_cache(maxsize=256)
+@text_cache(256)
 def mentioned_names(query: str) -> frozenset[str]:
     """The names of relations, columns and windows in a canonical query, whatever they refer to."""
     names: set[str | None] = set()
@@ -75,7 +74,7 @@ def mentioned_names(query: str) -> frozenset[str]:
     return frozenset(filter(None, names))
 
 
-@lru_cache(maxsize=256)
+@text_cache(256)
 def types_in_query(query: str) -> frozenset[str]:
     """The types, other than built-in ones, that a canonical query refers to."""
     return types_below(parse_stored_query(query))

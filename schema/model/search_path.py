@@ -3,10 +3,11 @@
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
-from functools import cached_property, lru_cache
+from functools import cached_property
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import fold, quote_name, quote_text, truncate_name
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
@@ -62,7 +63,7 @@ def note_names(*stored: str) -> None:
         found.update(stored)
 
 
-@lru_cache(1024)
+@text_cache(1024)
 def split_identifiers(text: str, separator: str = ".") -> tuple[str, ...]:
     """The identifiers in a string such as ``'app."Order"'``. Unquoted ones are folded, and long ones truncated."""
     found = re.findall(rf'\s*(?:"((?:[^"]|"")*)"\s*|([^{separator}]*))[{separator}]', text + separator)

@@ -9,12 +9,13 @@ tree.
 """
 
 from collections.abc import Mapping
-from functools import lru_cache
 from typing import Final, NamedTuple
 
 from sqlglot import Dialect, exp
 from sqlglot.errors import ErrorLevel, ParseError
 from sqlglot.tokenizer_core import Token, TokenType
+
+from exdbsql.schema.base.caches import text_cache
 
 _CONTENT: Final = TokenType.VAR
 _TOKENS: Final[dict[str, tuple[TokenType, ...]]] = {
@@ -66,7 +67,7 @@ class MisplacedClause(Exception):
         self.position = position
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def arrange(outline: tuple[str, ...]) -> Arrangement:
     """Parse an outline, in which ``union`` stands for any set operator. Raises MisplacedClause."""
     root = _parsed(outline)

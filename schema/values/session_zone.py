@@ -4,11 +4,11 @@ import re
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
-from functools import lru_cache
 from typing import Any, Final, TypeVar
 from zoneinfo import ZoneInfo
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.date_style import current
@@ -20,7 +20,7 @@ _UTC_NAMES: Final = {name.lower(): name for name in ("UTC", "GMT", "Etc/UTC", "E
 _HOURS: Final = re.compile(r"[+-]?\d{1,2}(\.\d*)?", re.ASCII)
 
 
-@lru_cache(maxsize=256)
+@text_cache(256)
 def parse_zone(value: str) -> tuple[str, tzinfo | None]:
     """The name that SHOW gives for a value of TimeZone, and the zone, which is None for UTC.
 

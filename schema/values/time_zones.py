@@ -3,11 +3,12 @@
 import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
-from functools import cache, lru_cache
+from functools import cache
 from typing import Final
 from zoneinfo import ZoneInfo, available_timezones
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import shortened
@@ -130,7 +131,7 @@ def iana_names() -> dict[str, str]:
 
 
 @overridable
-@lru_cache(maxsize=256)
+@text_cache(256)
 def find_zone(name: str) -> tzinfo | None:
     """The zone of an abbreviation, an IANA name or a POSIX offset (``UTC+3``, where west is positive); else None."""
     name = name.lower()

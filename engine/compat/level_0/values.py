@@ -4,7 +4,6 @@ import math
 import re
 import unicodedata
 from decimal import Decimal
-from functools import lru_cache
 from typing import Any
 
 from exdbsql.engine.compat.level import LEVEL_0, AnyFunction
@@ -12,13 +11,14 @@ from exdbsql.engine.query.library import text_values
 from exdbsql.engine.query.parser import lexical
 from exdbsql.engine.query.runtime import regular_expressions
 from exdbsql.engine.query.runtime import text as matching
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.types import datetime_types, number_types
 from exdbsql.schema.values import float_digits, time_zones
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.numbers import parse_json_number
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def _case_insensitive_matcher(pattern: str, escape: str) -> AnyFunction:
     """ILIKE ignores case as Python's regular expressions do."""
     return matching.regex_matcher(pattern, escape, re.DOTALL | re.IGNORECASE)

@@ -1,7 +1,6 @@
 """The meaning that regular expressions and SIMILAR TO had at level 1."""
 
 import re
-from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
@@ -9,6 +8,7 @@ from exdbsql.engine.query.library import regex_values, similar_patterns
 from exdbsql.engine.query.runtime import regular_expressions
 from exdbsql.engine.query.runtime.posix_syntax import ASCII_CLASSES, PatternReader
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError, NotSupportedError
 
 _REFERENCE: Final = re.compile(r"\\(\d|&|\\)")
@@ -38,7 +38,7 @@ class _PatternReader(PatternReader):
         return self._taken(len(named[0]), ASCII_CLASSES[named[1]])
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def _translated(pattern: str, flags: int) -> Expression:
     if _PREFIX.match(pattern):
         LEVEL_1.refuse("a regular expression with embedded options")
@@ -123,7 +123,7 @@ def _similar_to_escape(_: AnyFunction, pattern: str, escape: str = "\\") -> str:
     return f"^{_similar_source(pattern, escape)}$"
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def _similar_source(pattern: str, escape: str) -> str:
     """The escape character makes any character literal."""
     similar_patterns.require_escape(escape)

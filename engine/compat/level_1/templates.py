@@ -2,10 +2,10 @@
 
 import re
 from decimal import Decimal
-from functools import lru_cache
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError, NotSupportedError
 
 _FIELDS: Final = (
@@ -28,7 +28,7 @@ _ANY_CASE: Final = {
 _KEEPS_CASE: Final = frozenset({"month", "mon", "day", "dy", "rm", "tz"})
 
 
-@lru_cache(maxsize=256)
+@text_cache(256)
 def template_pieces(text: str) -> tuple[tuple[str, str, bool, str], ...]:
     """Pieces: (kind, text, fill mode, suffix); kind is ``field`` or ``text``."""
     pieces: list[tuple[str, str, bool, str]] = []

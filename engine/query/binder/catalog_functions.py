@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from functools import lru_cache, partial
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder.role_functions import (
@@ -26,6 +26,7 @@ from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.model.search_path import ALL_NAMES, note_names
@@ -112,7 +113,7 @@ def _is_printed(context: StatementContext, node: syntax.Expression, default: boo
 def _converted(context: StatementContext, arg: Expr, kind: str, method: str) -> Call:
     name, result = f"{kind}_{method}", TEXT if method == "name" else OID
     function = _once(
-        context, name, lambda: partial(elementwise, lru_cache(partial(getattr(_lookups(context), method), kind)))
+        context, name, lambda: partial(elementwise, text_cache(128)(partial(getattr(_lookups(context), method), kind)))
     )
     result = array_of(result) if arg.known_type.is_array else result
     return Call(result, arg.nullable, "cast", f"{name}({{0}})", (arg,), names=((name, function),))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import lru_cache
 from itertools import product
 from typing import Final
 
@@ -19,6 +18,7 @@ from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import Overrides, active_overrides, bind_stored, fallbacks, overriding
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -80,7 +80,7 @@ def new_expression(
     return context, node, collate_definition(value, table, rel)
 
 
-@lru_cache(maxsize=256)
+@text_cache(256)
 def _parsed(text: str, overrides: Overrides | None) -> ParsedStatement:
     """One DDL statement binds an expression several times. The binder does not change a tree."""
     return parse_statement(f"SELECT {text}")

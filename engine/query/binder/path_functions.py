@@ -3,12 +3,13 @@
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import lru_cache, partial
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.runtime.digests import HiddenTable
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, TEMPORARY_SCHEMA
 from exdbsql.schema.errors import Error
@@ -39,7 +40,7 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
         return replace(call, template="search_paths[{0}]", names=(("search_paths", paths),))
     if call.name in _TAKE_RELATIONS and call.args[0].type is not None and call.args[0].type.is_text:
         resolve = _table if call.name == "table_digest" else _sequence
-        function = context.made.setdefault(resolve.__name__, lru_cache(64)(lambda text: resolve(names, text)))
+        function = context.made.setdefault(resolve.__name__, text_cache(64)(lambda text: resolve(names, text)))
         text = _constant_text(context, call.args[0]) if call.name == "nextval" else None
         if text is None:
             note_names(ALL_NAMES)

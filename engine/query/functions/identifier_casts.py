@@ -1,11 +1,11 @@
 """The casts of ``name``, ``oid``, ``xid`` and ``regproc``."""
 
 from collections.abc import Iterator
-from functools import lru_cache
 from typing import Final
 
 from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext, Module
 from exdbsql.engine.query.functions.standard_casts import STRINGS
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NAME, OID, REGPROC, SMALLINT, TEXT, XID
 from exdbsql.schema.values.conversion import out_of_range
 
@@ -18,7 +18,7 @@ def _bigint_to_oid(value: int) -> int:
     return value
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def routine_oid(name: str) -> int:
     """The OID of a built-in function, or 0."""
     return next((oid for oid, one in REGISTRY.signatures.items() if one.name == name), 0)

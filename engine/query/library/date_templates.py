@@ -4,9 +4,9 @@ Text that is not a field is literal. Names are English, so the modifier ``TM`` o
 """
 
 import re
-from functools import lru_cache
 from typing import Final, TypeAlias
 
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
 
 Piece: TypeAlias = tuple[str, str, bool, str]
@@ -41,7 +41,7 @@ def template_pieces(template: str) -> tuple[Piece, ...]:
     return _pieces(template)
 
 
-@lru_cache(maxsize=256)
+@text_cache(256)
 def _pieces(template: str) -> tuple[Piece, ...]:
     pieces: list[Piece] = []
     for found in _PIECE.finditer(template):

@@ -9,10 +9,10 @@ from __future__ import annotations
 import json
 import re
 import sys
-from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.values.json_text import whole_number
@@ -43,7 +43,7 @@ class Path(NamedTuple):
     root: Node
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def parse_path(text: str) -> Path:
     """The path that `text` stands for. Raises DataError 42601."""
     return _Parser(text).path()

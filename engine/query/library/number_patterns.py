@@ -10,11 +10,11 @@ import math
 import re
 from dataclasses import dataclass, field
 from decimal import ROUND_HALF_UP, Decimal
-from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_round, power
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError, NotSupportedError
@@ -55,7 +55,7 @@ def _bad(message: str) -> DataError:
     return DataError(message, sqlstate=sqlstate.SYNTAX_ERROR)
 
 
-@lru_cache(256)
+@text_cache(256)
 def number_pattern(template: str) -> Pattern:
     """Parse a template. Raises DataError 42601 for keywords that exclude each other."""
     pattern = Pattern()

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from functools import lru_cache
 from itertools import islice
 from typing import Final
 
 from exdbsql.engine.query.runtime.posix_syntax import with_options
 from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, compiled, regular_expression
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.size_limits import SMALL, check_size, checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
@@ -25,7 +25,7 @@ def expression(pattern: str, flags: str) -> Expression:
     return regular_expression(pattern, options)
 
 
-@lru_cache(maxsize=64)
+@text_cache(64)
 def _options(flags: str) -> int:
     return with_options(re.DOTALL, flags.replace("g", ""), _INVALID)
 

@@ -1,11 +1,11 @@
 """SIMILAR TO patterns, which are translated to regular expressions (PostgreSQL's manual, section 9.7.2)."""
 
 import re
-from functools import lru_cache
 from typing import Final
 
 from exdbsql.engine.query.library.regex_values import substring_pattern
 from exdbsql.engine.query.runtime.regular_expressions import Expression, regular_expression
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError
 
 _TRANSLATED: Final = {"%": ".*", "_": ".", "(": "(?:", **{sign: f"\\{sign}" for sign in "\\.^$"}}
@@ -17,7 +17,7 @@ def similar_to(text: str, pattern: str, escape: str = "\\") -> bool:
     return _matcher(pattern, escape).fullmatch(text) is not None
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def _matcher(pattern: str, escape: str) -> Expression:
     return _joined(*_parts(pattern, escape))
 

@@ -3,9 +3,9 @@
 import datetime
 from decimal import Decimal
 from fractions import Fraction
-from functools import lru_cache
 from typing import Any, Final
 
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values import date_style
@@ -53,7 +53,7 @@ def date_plus_days(value: datetime.date, days: int) -> datetime.date:
         raise DataError("date out of range", sqlstate="22008") from None
 
 
-@lru_cache(maxsize=128)
+@text_cache(128)
 def unit_name(word: str) -> str:
     """The singular, unabbreviated name of a unit or field."""
     word = word.lower()

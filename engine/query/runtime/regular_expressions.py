@@ -11,7 +11,7 @@ All attempts and matches of one call share a `Budget` of processor time.
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from functools import cached_property, lru_cache
+from functools import cached_property
 from itertools import islice
 from time import thread_time
 from typing import Any, Final, TypeAlias
@@ -23,6 +23,7 @@ from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
 from exdbsql.engine.query.runtime.posix_syntax import in_python, without_prefix
 from exdbsql.engine.query.runtime.search_process import SpanMatch, search_in_child
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.size_limits import checked_join
@@ -140,6 +141,7 @@ class Expression:
             translated = Translator(self._flags).text(tree)
             flags = self._flags & (re.IGNORECASE | re.MULTILINE | re.DOTALL)
             self._limited = regex.compile(translated, flags | regex.VERSION0)
+            regex.purge()  # its own cache has no bound in bytes
         return self._limited
 
 
@@ -221,7 +223,7 @@ def _too_slow() -> OperationalError:
     )
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def compiled(source: str, flags: int) -> Expression:
     """An expression in Python's syntax."""
     try:
@@ -238,7 +240,7 @@ def regular_expression(pattern: str, flags: int) -> Expression:
     return _translated(pattern, flags)
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def _translated(pattern: str, flags: int) -> Expression:
     body, flags, is_literal = without_prefix(pattern, flags)
     return compiled(re.escape(body) if is_literal else in_python(body, flags), flags)

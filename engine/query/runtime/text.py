@@ -3,11 +3,11 @@
 import hashlib
 import re
 from collections.abc import Callable
-from functools import lru_cache
 from typing import Any, AnyStr, Final
 
 from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size, checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.text_types import utf8
@@ -16,7 +16,7 @@ _MAX_STEPS: Final = 2**22
 """The number of character comparisons allowed in one call into C."""
 
 
-@lru_cache(maxsize=512)
+@text_cache(512)
 def like_matcher(pattern: str, escape: str, ignore_case: bool) -> Callable[[str], Any]:
     """A function that tells whether a text matches a LIKE pattern, in time that grows no faster than text times pattern.
 

@@ -71,6 +71,11 @@ class LastingShapes(Generic[P]):
         shape = self._shapes.get(key)
         return None if shape is None else shape.only(holds)
 
+    def clear(self) -> None:
+        """Discard all plans."""
+        self._shapes.clear()
+        self._stores.clear()
+
     def release_dropped(self) -> None:
         """Discard the plans that hold dropped or replaced tables, so that the rows are freed."""
         dropped = set(filter(attrgetter("dropped"), self._stores.copy()))
