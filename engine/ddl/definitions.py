@@ -13,8 +13,10 @@ from typing import Protocol
 from exdbsql.engine.ddl.node_local_rows import another_origin, followed, former_table
 from exdbsql.engine.ddl.stores import indexes_for, new_store
 from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore, shape_of
+from exdbsql.engine.mvcc.table import TableStore, footprint_of, shape_of
+from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.rebuilds import RowChange
@@ -61,7 +63,9 @@ class SchemaOwner(Protocol):
     rebuilt_at: int
     origin: int
     in_cluster: bool
+    certification: CertificationHistory
     on_database_removed: Callable[[str], None]
+    on_discarded: Callable[[Footprint], None]
 
 
 @dataclass(slots=True)
@@ -182,6 +186,7 @@ def install_schema_change(
     if schema_change.made is database.dictionary:
         return
     before = Definitions(database.dictionary, database.tables)
+    held = footprint_of(filter(None, map(database.tables_by_id.get, schema_change.touched)))
     database.in_force = None
     try:
         _replace(database, schema_change, advances=rows is None)
@@ -190,6 +195,9 @@ def install_schema_change(
     finally:
         database.in_force = Definitions(database.dictionary, database.tables)
     database.after_schema_change(before)
+    kept = footprint_of(filter(None, map(schema_change.stores.get, schema_change.touched)))
+    database.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
+    database.certification.forget_tables(schema_change.dropped, schema_change.added)
 
 
 def finish_definitions(database: SchemaOwner, schema_change: SchemaChange) -> None:

@@ -43,7 +43,7 @@ class Disposal:
     Python drops a KeyboardInterrupt that arrives in a finalizer, so only large contents get one.
     """
 
-    __slots__ = ("_contents", "_finalizer")
+    __slots__ = ("__weakref__", "_contents", "_finalizer")
 
     def __init__(self, contents: Contents, expected_size: int = 0) -> None:
         self._contents = contents
@@ -54,6 +54,10 @@ class Disposal:
         """Arm it if the contents have become large."""
         if self._finalizer is None and _large_containers(self._contents):
             self._finalizer = _Finalizer(self._contents)
+
+
+Footprint = dict[Disposal, int]
+"""Rows and indexes, by their disposals, with their estimated bytes."""
 
 
 class _Finalizer:

@@ -25,6 +25,10 @@ _SHORT_NUMERIC_DIGITS: Final = 76
 KEY_ENTRY_BYTES: Final = 80
 """An entry of the index of one unique constraint."""
 
+MAKING_ROOM: Final = (
+    "End large transactions, close cursors, delete rows, truncate or drop tables, or raise the node's memory."
+)
+
 
 def row_size_function(table: Table) -> Callable[[Row], int]:
     """A function that estimates the bytes that a row of `table` takes."""
@@ -67,5 +71,5 @@ def refuse_for_lack_of_memory(wanted: int) -> OperationalError:
         f"out of memory: the node has used up the memory that its configuration allows, and this transaction needs "
         f"about {wanted} more bytes",
         sqlstate=OUT_OF_MEMORY,
-        hint="End large transactions, close cursors, delete rows, or raise the node's memory.",
+        hint=MAKING_ROOM,
     )

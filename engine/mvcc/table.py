@@ -20,16 +20,17 @@ import weakref
 from collections.abc import Callable, Iterable, Mapping
 from itertools import compress, islice, pairwise, repeat
 from operator import is_not, itemgetter, not_
+from sys import getsizeof
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.computed_index import make_unique_index
-from exdbsql.engine.mvcc.disposal import Disposal
+from exdbsql.engine.mvcc.disposal import Disposal, Footprint
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.index import Index, Moves, PrimaryIndex
 from exdbsql.engine.mvcc.journal import Journal, Journals
-from exdbsql.engine.mvcc.memory import row_size_function
+from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, ROW_BYTES, row_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
@@ -53,6 +54,7 @@ from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.types.sql_types import SqlType
 
 _LINK_DEPTH: Final = 1
+_SAMPLED_ROWS: Final = 8
 
 CACHED_ROWS: Final = 512
 """So many rows stay in the processor's cache between the passes of a bulk change."""
@@ -222,9 +224,23 @@ class TableStore:
 
     def arm_disposals(self) -> None:
         """Let the rows and indexes be freed gradually if they have grown large. DDL calls this before it drops them."""
-        self._disposal.arm()
-        for index in filter(None, (self.primary, *self.indexes.values())):
-            index.disposal.arm()
+        for disposal in self.disposals():
+            disposal.arm()
+
+    def disposals(self) -> list[Disposal]:
+        """Those of its rows and indexes."""
+        return [self._disposal, *(index.disposal for index in filter(None, (self.primary, *self.indexes.values())))]
+
+    def footprint(self) -> Footprint:
+        """The storage of its rows and indexes. Without a memory limit, a few rows stand for all.
+
+        No commit may change the table during the call.
+        """
+        count, size = len(self.rows), self.size
+        if count and not size:
+            sample = list(islice(self.rows.values(), _SAMPLED_ROWS))
+            size = sum(ROW_BYTES + sum(map(getsizeof, row)) for row in sample) * count // len(sample)
+        return dict.fromkeys(self.disposals(), count * KEY_ENTRY_BYTES) | {self._disposal: size}
 
     def new_journal(self) -> Journal:
         """Record the changes of all later commits, for as long as the result is referenced."""
@@ -450,6 +466,11 @@ class TableStore:
         found = list(index.sorted_part)
         if set(found) != values or not all(a < b for a, b in pairwise(found)):
             raise InternalError(f"the order of index {index.name} of table {self.name} is broken")
+
+
+def footprint_of(stores: Iterable[TableStore]) -> Footprint:
+    """The storage of several tables."""
+    return {disposal: size for store in stores for disposal, size in store.footprint().items()}
 
 
 def shape_of(definition: Table) -> str:

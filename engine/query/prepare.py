@@ -86,7 +86,7 @@ class ResultColumn:
     origin: Origin | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, weakref_slot=True)
 class PreparedStatement:
     """A statement ready to run, any number of times, with any transaction of its database.
 
@@ -260,9 +260,10 @@ class Planner:
         return deeply(lambda: parse_statement(sql)).placeholders
 
     def release_dropped(self) -> None:
-        """After DDL, discard the plans that hold dropped tables."""
+        """After DDL, discard the plans that hold dropped tables or indexes."""
         if self._plans is not None:
             self.current()
+            self.lasting.release_dropped()  # also those that were being planned during the DDL
 
     def forget(self) -> None:
         """Discard all plans, for example after a change to the user-defined functions."""

@@ -151,6 +151,19 @@ class CertificationHistory:
                 if mark is not None and mark[0] == forgotten:
                     del touched[key]
 
+    def forget_tables(self, dropped: Iterable[TableStore], added: Iterable[TableStore]) -> None:
+        """Drop the keys of large dropped tables, unless a replacement has taken them over.
+
+        No verdict depends on them: a snapshot for another node omits them too.
+        """
+        gone = {id(store.touched) for store in dropped if len(store.touched) >= BULK}
+        gone -= {id(store.touched) for store in added}
+        if gone:
+            entries: Any = self.entries  # as in `note`
+            self.entries = deque([entry for entry in entries if id(entry[3]) not in gone])
+            self._held = sum(len(entry[4]) for entry in self.entries if len(entry[4]) >= BULK)
+            self._kept, self._place = min(self._kept, self._held), -1
+
     def _forget_repeated(self, added: int) -> None:
         """So many keys were added by a large entry: go on through the older ones for a few times as long, where it
         is time for that.

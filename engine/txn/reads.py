@@ -139,6 +139,14 @@ class Reads:
                     return items
         return list(self._merged(store).items())
 
+    def keys(self, store: TableStore) -> list[Key]:
+        """All keys, in no particular order."""
+        if store not in self.by_table:
+            keys = list(store.rows)
+            if store.changed_at <= self.snapshot:
+                return keys
+        return list(self._merged(store))
+
     def count(self, store: TableStore) -> int:
         """How many rows there are."""
         rows, overlay = store.rows, self.by_table.get(store)

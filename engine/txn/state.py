@@ -12,6 +12,7 @@ from typing import Final
 from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
+from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.mvcc.row_ids import RowIds
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
@@ -69,6 +70,7 @@ class EngineState:
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
+        on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
         before_ddl: called with the text, statement and dictionary of permanent DDL in a transaction. It may refuse it,
             and returns the overrides that apply to it.
@@ -110,6 +112,7 @@ class EngineState:
         self.prune_wanted = False
         self.redo: Redo | None = None
         self.on_database_removed: Callable[[str], None] = lambda name: None
+        self.on_discarded: Callable[[Footprint], None] = lambda discarded: None
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.before_ddl: Callable[..., Overrides | None] | None = None
         self._closed = False

@@ -106,7 +106,7 @@ class CommandCoordination(Protocol):
 
     waits: bool
 
-    def run_ddl(self, transaction: Transaction, work: Callable[[], object]) -> None:
+    def run_ddl(self, transaction: Transaction, work: Callable[[], object], command: str = "") -> None:
         """Run the row work of a transaction's DDL. A cancellation or `statement_timeout` may interrupt it."""
 
     @property

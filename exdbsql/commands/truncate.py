@@ -66,12 +66,12 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
 
     def delete_rows() -> None:
         for store in stores:
-            if keys := [key for key, _ in transaction.items(store)]:
+            if keys := transaction.keys(store):
                 transaction.delete_many(store, keys)
         transaction.end_statement()
 
     try:
-        session.coordination.run_ddl(transaction, delete_rows)
+        session.coordination.run_ddl(transaction, delete_rows, "TRUNCATE")
     except BaseException:
         transaction.abort_statement()
         raise

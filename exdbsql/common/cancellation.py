@@ -83,11 +83,12 @@ class StatementCancelled(BaseException):
     """Raised in the executing thread and caught by the session. ``except Exception`` does not catch it.
 
     Attributes:
-        message, sqlstate: the fields of the error that the session reports.
+        message, sqlstate, hint: the fields of the error that the session reports.
     """
 
     message: ClassVar[str] = "the statement was cancelled"
     sqlstate: ClassVar[str] = QUERY_CANCELED
+    hint: ClassVar[str | None] = None
 
 
 class Cancellation:
@@ -98,13 +99,24 @@ class Cancellation:
         at_rest: the value that `thread` takes when a statement ends: 0, or ENDED if the session has closed.
         requested: whether a cancellation is pending. The executing thread must then call `settle`.
         limits_memory: whether `work_mem` applies to what runs.
+        command: the command tag of what runs, or "". The limit on the node's memory depends on it.
     """
 
-    __slots__ = ("_followed", "_lock", "_lost", "_sent_at", "at_rest", "limits_memory", "requested", "thread")
+    __slots__ = (
+        "_followed",
+        "_lock",
+        "_lost",
+        "_sent_at",
+        "at_rest",
+        "command",
+        "limits_memory",
+        "requested",
+        "thread",
+    )
 
     def __init__(self) -> None:
         self.thread = self.at_rest = 0
-        self.requested, self.limits_memory = False, True
+        self.requested, self.limits_memory, self.command = False, True, ""
         self._sent_at = 0.0
         self._lost: type[StatementCancelled] | None = None
         self._followed = False
@@ -183,7 +195,7 @@ class Cancellation:
                     except StatementCancelled:
                         self.settle()
         except StatementCancelled as cancelled:
-            raise OperationalError(cancelled.message, sqlstate=cancelled.sqlstate) from None
+            raise OperationalError(cancelled.message, sqlstate=cancelled.sqlstate, hint=cancelled.hint) from None
         finally:
             self.thread = before or self.at_rest
 

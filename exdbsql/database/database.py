@@ -16,6 +16,7 @@ from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.statement_cache import DdlText, StatementCache
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.notifications import NotificationBroker, Sent
+from exdbsql.database.reclaimer import Reclaimer
 from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.compat.rules import LEVEL_1_RULES, level_2_feature
@@ -80,6 +81,7 @@ class Database:
         self.backups = BackupSource(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(end_sessions, self._sessions)
+        engine.on_discarded = Reclaimer(engine, self._release_stale_plans).note
         engine.before_ddl = self._admit_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
@@ -139,6 +141,11 @@ class Database:
         self.backups.end(session)
         with self._lock:
             self._sessions.discard(session)
+
+    def _release_stale_plans(self) -> None:
+        """Release the plans of dropped tables and indexes, also those of idle sessions with private plans."""
+        for cache in {self.statements, *(session.plans.statements for session in self.sessions())}:
+            cache.forget()
 
     def follow_early_data(self) -> None:
         """Pass the node's early data setting to all sessions."""

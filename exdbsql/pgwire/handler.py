@@ -295,7 +295,7 @@ class MessageHandler:
             self._unnamed = None
         statement = self._parsed.get((sql, oids))
         if statement is not None and statement.plan is not None:
-            session.pipeline.lock_weakly(statement.plan)  # the description must hold until the statement has run
+            session.pipeline.lock_weakly(statement.plan.table_locks)  # the description must hold until it has run
         if statement is None or not statement.is_current(session):
             statement = ParsedStatement(session, decode_text(sql, self.encoding), oids)
             if len(sql) <= SHORT_TEXT:
@@ -323,7 +323,7 @@ class MessageHandler:
         if session.block.failed:
             self._check_runs_after_error(statement)
         if statement.plan is not None:
-            session.pipeline.lock_weakly(statement.plan)
+            session.pipeline.lock_weakly(statement.plan.table_locks)
         if name and (key := decode_text(name, self.encoding)) in session.block.cursors:
             raise ProgrammingError(f'cursor "{key}" already exists', sqlstate=states.DUPLICATE_CURSOR)
         if style is DEFAULT:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, Final
+from weakref import ref
 
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.commands.control import Control, CreateTableAs, Exchange, Show, parse_control
@@ -23,6 +24,7 @@ from exdbsql.engine.query.catalog.oids import type_oid
 from exdbsql.pgwire.backend import ResultTypeChanged
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.base.statements import first_keywords, first_word, split_statements
 from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.ddl.parser import is_ddl
@@ -37,6 +39,17 @@ _UNSPECIFIED: Final = (0, 705)
 _NO_ROWS: Final = Shape("")
 
 
+class PlanOutline:
+    """What the protocol needs of a plan. The plan itself would keep the rows of dropped tables in an idle session."""
+
+    __slots__ = ("dictionary", "gives_rows", "shape", "statement", "table_locks", "writes")
+
+    def __init__(self, plan: PlannedStatement) -> None:
+        self.statement, self.dictionary, self.shape = ref(plan.statement), plan.dictionary, plan.shape
+        self.gives_rows, self.writes = plan.gives_rows, plan.writes
+        self.table_locks: TableLocks = plan.table_locks
+
+
 class Statement:
     """One statement of a client, without parameters.
 
@@ -45,7 +58,7 @@ class Statement:
         word: its first keyword.
     """
 
-    plan: PlannedStatement | None = None
+    plan: PlanOutline | None = None
 
     def __init__(self, text: str, offset: int, word: str = "") -> None:
         self.text = text
@@ -117,7 +130,7 @@ class ParsedStatement(Statement):
             session.redact(error)
             self.locate(error)
             raise
-        self._first_plan, self._cache = self.plan, session.plans.statements
+        self._first_plan, self._cache = self.plan, ref(session.plans.statements)
         self._used = len(inferred)
         inferred += [TEXT] * (len(oids) - len(inferred))
         self._types = [declared.get(n, kind) for n, kind in enumerate(inferred)]
@@ -134,7 +147,8 @@ class ParsedStatement(Statement):
         if isinstance(control, Declare | CreateTableAs) and any(map(placeholder_number, scan(control.query))):
             plan = session.plan(control.query)
         elif control is None and not is_ddl(first_keywords(self.text)):
-            plan = self.plan = session.plan(self.text)
+            plan = session.plan(self.text)
+            self.plan = PlanOutline(plan)
         else:
             return []
         return [(slot.type or TEXT).unconstrained for slot in plan.statement.slots]
@@ -145,13 +159,13 @@ class ParsedStatement(Statement):
         if plan is None:
             return not self.oids
         known = session.known_plan(self.text)
-        return known is not None and known.statement is plan.statement and plan.dictionary is session.dictionary
+        return known is not None and known.statement is plan.statement() and plan.dictionary is session.dictionary
 
     def needs_planning(self, session: Session) -> bool:
         """Whether the definitions or the search path have changed since the latest plan."""
         plan, plans = self.plan, session.plans
         return plan is not None and (
-            plan.dictionary is not plans.catalog.dictionary or self._cache is not plans.statements
+            plan.dictionary is not plans.catalog.dictionary or self._cache() is not plans.statements
         )
 
     def plan_again(self, session: Session) -> None:
@@ -159,7 +173,7 @@ class ParsedStatement(Statement):
         old, new = self.plan, session.plan(self.text)
         if old is not None and old.shape.columns != new.shape.columns:
             raise ResultTypeChanged
-        self.plan, self._cache = new, session.plans.statements
+        self.plan, self._cache = PlanOutline(new), ref(session.plans.statements)
 
     def decode(self, formats: bytes, fields: Sequence[bytes | None], encoding: str) -> tuple[Any, ...]:
         """The parameter values of a Bind message."""

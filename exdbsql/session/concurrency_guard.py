@@ -145,7 +145,7 @@ def as_error(problem: BaseException) -> Error:
     """What is no error of ours as one."""
     match problem:
         case StatementCancelled():
-            return OperationalError(problem.message, sqlstate=problem.sqlstate)
+            return OperationalError(problem.message, sqlstate=problem.sqlstate, hint=problem.hint)
         case Overflow():
             return numeric_overflow()
         case MemoryError():

@@ -113,13 +113,13 @@ class SessionCoordination(SessionLocks):
         self._check_cancelled()
         return result
 
-    def run_ddl(self, transaction: Transaction, work: Callable[[], object]) -> None:
+    def run_ddl(self, transaction: Transaction, work: Callable[[], object], command: str = "") -> None:
         """Run the row work of a transaction's DDL. It obeys cancellation and `statement_timeout`, but not `work_mem`."""
-        self.defining, self._running.limits_memory = transaction, False
+        self.defining, self._running.limits_memory, self._running.command = transaction, False, command
         try:
             self._running.run(work)
         finally:
-            self.defining, self._running.limits_memory = None, True
+            self.defining, self._running.limits_memory, self._running.command = None, True, ""
 
     def reset(self) -> None:
         """DISCARD ALL."""

@@ -2,6 +2,9 @@
 
 The estimate of the rows omits indexes, old versions, open transactions and cursors. The size of the process therefore
 has the last word.
+
+Python returns freed memory to the system only in part, and uses the rest again. A full node may therefore replace the
+rows that it has lost, as far as the process has not shrunk by their size.
 """
 
 import gc
@@ -42,15 +45,17 @@ class MemoryBudget:
 
     Attributes:
         statement_bytes: the default of `work_mem`.
+        total_bytes: the size of the process above which even a large DELETE fails.
         scarce_bytes: the size of the process above which only small statements succeed.
     """
 
     def __init__(self, engine: EngineState, total_bytes: int) -> None:
         self.statement_bytes = total_bytes // 4
         self.scarce_bytes = int(total_bytes * _SCARCE)
-        self._engine, self._total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
+        self._engine, self.total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
         self._release_at = self._warn_at = 0.0
         self._wants_release = False
+        self._room_for_rows = self._resident_with_room = 0
 
     def release_soon(self) -> None:
         """Return the memory of a failing statement to the system, once the statement has freed it."""
@@ -68,16 +73,27 @@ class MemoryBudget:
             release_free_memory()
             resident = resident_bytes()
             self._release_at += (monotonic() - now) * _PAUSE_PER_WORK
+        reusable = self._reusable_bytes(resident)
         if resident <= self._full_bytes:
             engine.allowed_growth = None
             return resident
-        engine.allowed_growth = 0 if resident > self._total_bytes * _EXHAUSTED else SMALL_BYTES
+        is_exhausted = resident > self.total_bytes * _EXHAUSTED
+        engine.allowed_growth = min(reusable, SMALL_BYTES) if is_exhausted else max(reusable, SMALL_BYTES)
         engine.memory_ceiling = 0  # fast paths then leave the check to `check_growth`
         if now >= self._warn_at:
             self._warn_at = now + _WARNING_PAUSE_S
             log.warning(
                 "the node uses %d of its %d MB of memory: transactions that add many rows fail with 53200",
                 resident // 2**20,
-                self._total_bytes // 2**20,
+                self.total_bytes // 2**20,
             )
         return resident
+
+    def _reusable_bytes(self, resident: int) -> int:
+        """Take a sample, and estimate the memory that removed rows have left free within the process."""
+        row_bytes, returned = self._engine.memory_used, max(self._resident_with_room - resident, 0)
+        self._room_for_rows -= returned
+        self._resident_with_room -= returned
+        if row_bytes >= self._room_for_rows:
+            self._room_for_rows, self._resident_with_room = row_bytes, resident
+        return self._room_for_rows - row_bytes

@@ -26,6 +26,7 @@ from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import FAST_S
+from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.errors import ConflictError, Error, InterfaceError
 from exdbsql.session.commits import Committer
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
@@ -158,7 +159,7 @@ class Pipeline:
             modes.only_locks = modes.waits
         transaction = block.transaction
         if transaction is not None and transaction.catalog is not None:
-            self.lock_weakly(planned)
+            self.lock_weakly(planned.table_locks)
         elif modes.waits:
             locks.lock_weakly(planned.table_locks)
         if self._in_cluster:
@@ -177,9 +178,9 @@ class Pipeline:
             if planned.writes_replicated:
                 self._database.require_quorum()
 
-    def lock_weakly(self, planned: PlannedStatement) -> None:
+    def lock_weakly(self, wanted: TableLocks) -> None:
         """With waiting locks, take the table locks of a plan. The plan may be outdated afterwards."""
-        block, wanted = self._block, planned.table_locks
+        block = self._block
         if block.modes.waits and not block.failed:
             catalog = None if block.transaction is None else block.transaction.catalog
             if catalog is not None:
@@ -237,7 +238,7 @@ class Pipeline:
             try:
                 call = guard.in_callers_context if functions.functions or functions.aggregates else guard.in_own_context
                 planned, values = self._bind(call, planned, parameters)
-                run = planned.run
+                run, running.command = planned.run, planned.shape.kind
                 if self.streams.is_enabled and not (planned.writes or planned.is_short):
                     run = partial(self.streams.start, planned)
                 outcome = self._execute(planned, run, values, call, has_begun)
@@ -255,7 +256,7 @@ class Pipeline:
             guard.fail(problem)
             raise
         finally:
-            running.thread = running.at_rest
+            running.thread, running.command = running.at_rest, ""
             if self._block.given_values.former:  # left by an attempt that gave up
                 self._block.given_values.former = {}
         if not planned.gives_rows:
@@ -401,7 +402,7 @@ class Pipeline:
     def run_nested(self, transaction: Transaction, planned: PlannedStatement, values: tuple[Any, ...]) -> Any:
         """Run a plan within a running statement. It sees that statement's rows, and is locked and undone with it."""
         self.check_may_run(planned)
-        self.lock_weakly(planned)
+        self.lock_weakly(planned.table_locks)
         transaction.note_reads(planned.read_tables)
         transaction.check_tables(planned.tables)
         call: Call = planned.statement.call

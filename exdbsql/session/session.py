@@ -280,6 +280,7 @@ class Session:
         self.streams.close()
         self.block.locks.close()
         self.block.temporary.forget()
+        self.plans.choose_catalog()  # the private plans hold the temporary tables
         self._running.end()
         self._database.watch.set(self._running, Limits())
         self._database.forget(self)
@@ -293,7 +294,7 @@ class Session:
     def plan(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Plan a query or a data-modifying statement, and take its table locks. Another statement raises 42601."""
         while isinstance(found := self.plans.prepare(sql, parameters), PlannedStatement):
-            self.pipeline.lock_weakly(found)
+            self.pipeline.lock_weakly(found.table_locks)
             if found.dictionary is self.dictionary:
                 return found
         raise ProgrammingError("expected a query or a data-modifying statement", sqlstate=states.SYNTAX_ERROR)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.temporary import execute_temporary, is_empty, names_to_drop, rows_to_forget
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.table import TableStore, footprint_of
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.foreign_key_actions import check_all
@@ -55,9 +55,9 @@ class TemporaryTables:
         """Drop them all: the session has ended, or says DISCARD TEMP."""
         catalog, self.catalog = self.catalog, None
         if catalog is not None:
-            self._release(catalog.tables.values(), 0)
+            self._release(list(catalog.tables.values()), 0)
 
-    def _release(self, stores: Iterable[TableStore], growth: int) -> None:
+    def _release(self, stores: list[TableStore], growth: int) -> None:
         engine = self._engine
         with engine.commit_lock:
             for store in stores:
@@ -65,6 +65,7 @@ class TemporaryTables:
                 engine.unpruned.pop(store, None)
                 growth -= _sizes([store])
             engine.memory_used += growth
+        engine.on_discarded(footprint_of(stores))
 
 
 def _before_commit(transaction: Transaction) -> None:

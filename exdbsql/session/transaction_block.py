@@ -12,6 +12,7 @@ from exdbsql.commands.control import Modes
 from exdbsql.commands.declared_cursors import OpenCursor
 from exdbsql.commands.settings import Settings, Values
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.discarded import report_discarded
 from exdbsql.engine.query.codegen.write_fast_path import LOGS
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.session_sequences import SessionValues
@@ -259,6 +260,8 @@ class TransactionBlock:
         transaction.rollback()
         if self.early is not None:
             self.early.drop(self.early.take(transaction))
+        if transaction.catalog is not None or self.temporary.changed_by(transaction):
+            report_discarded(self._engine, (transaction.catalog, transaction.temporary), (self.temporary.catalog,))
 
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
@@ -366,6 +369,7 @@ class TransactionBlock:
             transaction.rollback_to(savepoint.mark)
             if transaction.catalog is not catalog or transaction.temporary is not temporary:
                 self.definitions_changed()
+                report_discarded(self._engine, (catalog, temporary), (transaction.catalog, transaction.temporary))
         if self.modes.read_only is not savepoint.read_only:
             self._set_read_only(savepoint.read_only)
         self.locks.rollback_to(savepoint.locks)

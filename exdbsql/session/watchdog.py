@@ -10,6 +10,7 @@ object's identity, so limits add no work to statements.
   the limit. If concurrent statements do so together, the largest one fails. The default comes from the node's
   `MemoryBudget`. Without one, it is twice the database's row limit, which allows a load that fills the database.
 - While the budget is nearly used up, every statement that enlarges the process fails with 53200, whatever `work_mem` is.
+  The statements that make room are exceptions: DELETE may use the whole budget, and TRUNCATE is never refused.
 
 In all cases the statement is rolled back and the database stays available.
 """
@@ -21,6 +22,7 @@ from typing import Final
 
 from exdbsql.common.cancellation import Cancellation, StatementCancelled
 from exdbsql.engine.mvcc.atomic import copy_of
+from exdbsql.engine.mvcc.memory import MAKING_ROOM
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.size_limits import MEMORY_CHECKS
 from exdbsql.schema.errors import NotSupportedError, OperationalError
@@ -52,6 +54,14 @@ class NodeOutOfMemory(StatementCancelled):
 
     message = "out of memory: the node has used up the memory that its configuration allows"
     sqlstate = OUT_OF_MEMORY
+    hint = MAKING_ROOM
+
+
+class DeleteTooLarge(NodeOutOfMemory):
+    """A DELETE needed more memory than `work_mem`, or than the node had left."""
+
+    message = "out of memory: the DELETE needs more than work_mem, or than the node has left"
+    hint = "Delete fewer rows in each transaction. TRUNCATE and DROP TABLE also work on a full node."
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,16 +154,18 @@ class Watchdog:
             if running.thread == thread and limits.memory_bytes is not None:
                 if running.limits_memory and size > limits.memory_bytes:
                     raise StatementTooLarge
-                if size > SMALL_BYTES and self._is_scarce(resident_bytes() + size):
+                if size > SMALL_BYTES and self._is_scarce(resident_bytes() + size, running.command):
                     raise NodeOutOfMemory
 
     def check_room(self, size: int) -> None:
         """Raise 53200 if the node cannot spare so many bytes for work outside a statement."""
         if size > SMALL_BYTES and self.budget is not None and self._is_scarce(resident_bytes() + size):
-            raise OperationalError(NodeOutOfMemory.message, sqlstate=OUT_OF_MEMORY)
+            raise OperationalError(NodeOutOfMemory.message, sqlstate=OUT_OF_MEMORY, hint=MAKING_ROOM)
 
-    def _is_scarce(self, resident: int) -> bool:
-        return self.budget is not None and resident > self.budget.scarce_bytes
+    def _is_scarce(self, resident: int, command: str = "") -> bool:
+        if self.budget is None or command == "TRUNCATE":
+            return False
+        return resident > (self.budget.total_bytes if command == "DELETE" else self.budget.scarce_bytes)
 
     def _run(self) -> None:
         idle_pause_s, counted = _LONGEST_PAUSE_S, 0
@@ -205,10 +217,11 @@ class Watchdog:
         used = {running: seen[running].used_bytes(resident, all_faults) for running in limits}
         total, largest = sum(used.values()), max(used.values())
         for running, size in used.items():
+            is_delete = running.command == "DELETE"
             if running.limits_memory and (total if size == largest else size) > limits[running]:
-                running.cancel(StatementTooLarge, seen[running].number)
-            elif is_scarce and size > SMALL_BYTES:
-                running.cancel(NodeOutOfMemory, seen[running].number)
+                running.cancel(DeleteTooLarge if is_delete else StatementTooLarge, seen[running].number)
+            elif size > SMALL_BYTES and self._is_scarce(resident, running.command):
+                running.cancel(DeleteTooLarge if is_delete else NodeOutOfMemory, seen[running].number)
         if self.budget is not None:
             self.budget.release_soon()
 

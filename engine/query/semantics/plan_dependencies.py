@@ -32,7 +32,7 @@ class PlanDependencies:
             others, or it would keep the rows of dropped tables in memory.
     """
 
-    __slots__ = ("_path", "_states", "_visible", "definitions", "is_general")
+    __slots__ = ("_indexes", "_path", "_states", "_visible", "definitions", "is_general")
 
     def __init__(
         self, definitions: Catalog, names: Names, looked_up: set[str], changed: Iterable[tuple[str, bool]]
@@ -45,6 +45,13 @@ class PlanDependencies:
         self._visible = names.searched, dictionary.hidden
         self._states = {name: _state(definitions, names, name) for name in needed}
         self.definitions = Definitions(dictionary, {name: tables[name] for name in needed if name in tables})
+        self._indexes = [index for store in self.definitions.tables.values() for index in store.indexes.values()]
+
+    def has_dropped(self) -> bool:
+        """Whether the plan holds a table or an index that has been dropped or replaced."""
+        return any(store.dropped for store in self.definitions.tables.values()) or any(
+            index in index.store.retired_indexes() for index in self._indexes
+        )
 
     def hold(self, definitions: Catalog, names: Names | None = None) -> bool:
         """Whether the plan is valid for other definitions. `names` are theirs under the plan's search path."""

@@ -72,13 +72,13 @@ class LastingShapes(Generic[P]):
         return None if shape is None else shape.only(holds)
 
     def release_dropped(self) -> None:
-        """Discard the plans that hold dropped or replaced tables, so that the rows are freed."""
-        dropped = set(filter(attrgetter("dropped"), self._stores.copy()))
-        if dropped:
+        """Discard the plans that hold dropped or replaced tables or indexes, so that these are freed."""
+        stores = self._stores.copy()
+        dropped = set(filter(attrgetter("dropped"), stores))
+        if dropped or any(store.retired_indexes() for store in filter(attrgetter("retired"), stores)):
             self._stores -= dropped
             for key, shape in self._shapes.copy().items():
-                plans = list(shape.known[1].values())
-                if any(not dropped.isdisjoint(plan.dependencies.definitions.tables.values()) for plan in plans):
+                if any(plan.dependencies.has_dropped() for plan in list(shape.known[1].values())):
                     self._shapes.pop(key, None)
 
 

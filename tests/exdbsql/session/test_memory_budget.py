@@ -4,6 +4,7 @@ import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from types import SimpleNamespace
 
 import psycopg
 import pytest
@@ -12,9 +13,10 @@ import exdbsql as exdb
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.daemon.config import load_config
 from exdbsql.daemon.serve import open_configured
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.session import memory_budget, watchdog
 from exdbsql.session.process_memory import IS_MEASURABLE
-from exdbsql.session.watchdog import NodeOutOfMemory, StatementTooLarge, Watchdog
+from exdbsql.session.watchdog import DeleteTooLarge, NodeOutOfMemory, StatementTooLarge, Watchdog
 from waiting import eventually
 
 pytestmark = pytest.mark.skipif(not IS_MEASURABLE, reason="needs /proc")
@@ -104,6 +106,62 @@ def test_only_the_statements_that_took_the_memory_fail(monkeypatch, used, base, 
     watch._seen = {one: watchdog._Seen(1, 0.0, base * MB, thread) for thread, one in enumerate(statements)}
     watch._limit_memory(dict.fromkeys(statements, 100 * MB), (base + sum(used)) * MB)
     assert [one.reason for one in statements] == expected
+
+
+@pytest.mark.parametrize(
+    ("command", "resident", "expected"),
+    [
+        ("UPDATE", 990, NodeOutOfMemory),
+        ("DELETE", 990, None),
+        ("DELETE", 1010, DeleteTooLarge),
+        ("TRUNCATE", 1200, None),
+    ],
+)
+def test_statements_that_make_room_get_more_memory(monkeypatch, command, resident, expected):
+    monkeypatch.setattr(watchdog, "page_faults", lambda thread=None: 0)
+    watch, statement = Watchdog(), Statement()
+    statement.command, watch.budget = command, memory_budget.MemoryBudget(None, 1000 * MB)
+    watch._seen = {statement: watchdog._Seen(1, 0.0, (resident - 50) * MB)}
+    watch._limit_memory({statement: 100 * MB}, resident * MB)
+    assert statement.reason is expected
+
+
+def test_the_watchdog_knows_the_command_that_removes_rows(database, monkeypatch):
+    session, commands, delete_many = database.open_session(), [], Transaction.delete_many
+
+    def record(*arguments):
+        commands.append(session._running.command)
+        delete_many(*arguments)
+
+    monkeypatch.setattr(Transaction, "delete_many", record)
+    session.run("CREATE TABLE many AS SELECT n FROM generate_series(1, 1000) n")
+    session.commit()
+    session.run("DELETE FROM many WHERE n > 500")
+    session.run("TRUNCATE many")
+    assert (commands, session._running.command) == (["DELETE", "TRUNCATE"], "")
+
+
+@pytest.mark.parametrize(
+    ("samples", "allowed"),
+    [
+        ([(850, 400), (850, 100)], 300),
+        ([(850, 400), (850, 100), (860, 350)], 50),
+        ([(850, 400), (850, 100), (860, 400)], 1),
+        ([(850, 400), (790, 100), (820, 100)], 240),
+        ([(850, 400), (300, 100), (850, 100)], 1),
+        ([(850, 400), (990, 100)], 1),
+        ([(850, 400), (990, 400)], 0),
+    ],
+)
+def test_a_full_node_reuses_the_memory_of_removed_rows(monkeypatch, samples, allowed):
+    engine = SimpleNamespace(forget_scans=lambda: None)
+    budget = memory_budget.MemoryBudget(engine, 1000 * MB)
+    budget._release_at = float("inf")
+    for resident, rows in samples:
+        monkeypatch.setattr(memory_budget, "resident_bytes", lambda resident=resident: resident * MB)
+        engine.memory_used = rows * MB
+        budget.enforce()
+    assert engine.allowed_growth == allowed * MB
 
 
 @pytest.mark.slow

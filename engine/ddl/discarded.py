@@ -1,0 +1,22 @@
+"""Reports the private tables that a transaction leaves behind, so that their rows and indexes are freed."""
+
+from collections.abc import Iterable
+
+from exdbsql.engine.mvcc.table import TableStore, footprint_of
+from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.state import EngineState
+
+Catalogs = Iterable[PrivateCatalog | None]
+
+
+def report_discarded(engine: EngineState, ended: Catalogs, remaining: Catalogs) -> None:
+    """Report the storage of the `ended` catalogs that neither the `remaining` ones nor the database have."""
+    stores = _own_stores(ended)
+    if held := footprint_of(store for store in stores if store.rows):
+        committed = filter(None, (engine.tables.get(store.name) for store in stores))
+        kept = {disposal for store in (*committed, *_own_stores(remaining)) for disposal in store.disposals()}
+        engine.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
+
+
+def _own_stores(catalogs: Catalogs) -> list[TableStore]:
+    return [store for catalog in catalogs if catalog is not None for store in catalog.own.values()]

@@ -1,0 +1,98 @@
+"""Frees the rows and indexes that DDL, a rollback or the end of a session has discarded.
+
+Statement caches release their plans only at their next use, and tables and plans are parts of reference cycles. Rows do
+not count towards a run of the collector (:mod:`exdbsql.engine.mvcc.gc_tuning`). A thread therefore releases the stale
+plans and runs the collector once enough has been discarded. It never changes a table, so a reader keeps what it holds.
+"""
+
+import _thread
+import gc
+from collections import deque
+from collections.abc import Callable
+from time import monotonic, sleep, thread_time
+from typing import Final
+from weakref import WeakKeyDictionary, ref
+
+from exdbsql.engine.mvcc.disposal import Disposal, Footprint
+from exdbsql.engine.txn.state import EngineState
+
+WORTH_BYTES: Final = 4 * 2**20
+"""Less is left to the next statement and the collector's own runs."""
+
+_PAUSES_S: Final = (0.01, 0.1, 1.0, 5.0)
+"""Before each attempt. The statement that discarded a table holds it for a moment longer."""
+
+_POLL_S: Final = 0.01
+_SNAPSHOT_POLL_S: Final = 0.1
+_PAUSE_PER_WORK: Final = 10
+"""The collector stops all threads, so it may take only this part of the time."""
+
+
+class Reclaimer:
+    """Frees the discarded storage of one database. Its thread runs only while there is some."""
+
+    def __init__(self, engine: EngineState, release_plans: Callable[[], None]) -> None:
+        self._engine, self._release_plans = engine, release_plans
+        self._reported: deque[tuple[ref[Disposal], int]] = deque()
+        self._reported_bytes = 0
+        self._running = _thread.allocate_lock()
+        self._collect_at = 0.0
+
+    def note(self, discarded: Footprint) -> None:
+        """Have storage freed. This method never blocks, so a commit or a destructor may call it."""
+        self._reported.extend((ref(disposal), size) for disposal, size in discarded.items() if size)
+        self._reported_bytes += sum(discarded.values())
+        self._start_if_due()
+
+    def _start_if_due(self) -> None:
+        if self._reported_bytes >= WORTH_BYTES and self._running.acquire(blocking=False):
+            try:
+                _thread.start_new_thread(self._run, ())  # Thread.start takes locks itself
+            except RuntimeError:  # the interpreter is exiting, or has no thread to spare
+                self._running.release()
+
+    def _run(self) -> None:
+        try:
+            self._free()
+        finally:
+            self._running.release()
+        self._start_if_due()
+
+    def _free(self) -> None:
+        """Make a series of attempts after each report, and when a snapshot ends that may have read the storage."""
+        waiting: WeakKeyDictionary[Disposal, int] = WeakKeyDictionary()
+        pauses: list[float] = []
+        version, floor, since = 0, None, monotonic()
+        while True:
+            if self._reported_bytes >= WORTH_BYTES:
+                self._take_reported(waiting)
+                version, pauses, since = self._engine.head[0], list(_PAUSES_S), monotonic()
+            if sum(waiting.values()) < WORTH_BYTES:
+                self.note(dict(waiting))
+                return
+            before, floor = floor, self._engine.snapshots.oldest_floor()
+            if floor is not None and floor >= version:
+                floor = None
+            if before is not None and floor != before:
+                pauses, since = list(_PAUSES_S), monotonic()
+            if not pauses and floor is None:
+                return
+            if pauses and monotonic() >= max(since + pauses[0], self._collect_at):
+                self._collect()
+                pauses, since = pauses[1:], monotonic()
+            else:
+                sleep(_POLL_S if pauses else _SNAPSHOT_POLL_S)
+
+    def _take_reported(self, waiting: WeakKeyDictionary[Disposal, int]) -> None:
+        self._reported_bytes = 0
+        while self._reported:
+            reference, size = self._reported.popleft()
+            if (disposal := reference()) is not None:
+                waiting[disposal] = size
+
+    def _collect(self) -> None:
+        self._release_plans()
+        started = thread_time()
+        if gc.isenabled():
+            gc.collect()
+        self._collect_at = monotonic() + (thread_time() - started) * _PAUSE_PER_WORK

@@ -1,0 +1,207 @@
+"""Discarded rows and indexes are freed without a further statement, and without the collector's own runs."""
+
+import gc
+from weakref import WeakSet
+
+import psycopg
+import pytest
+
+from exdbsql.database import reclaimer
+from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.mvcc.disposal import Disposal
+from exdbsql.engine.txn.overlay import Overlay
+from waiting import eventually
+
+ROWS = 300
+LOAD = f"INSERT INTO big SELECT n, n % 7, 'row ' || n FROM generate_series(1, {ROWS}) n"
+COLUMNS = "(id integer PRIMARY KEY, g integer, s text)"
+USES = [
+    "SELECT count(*) FROM big WHERE g = 3",
+    "SELECT s FROM big WHERE id = 1",
+    "UPDATE big SET g = g + 1 WHERE id = 2",
+    "EXPLAIN SELECT * FROM big",
+    "SELECT count(*) FROM pg_class",
+]
+
+
+@pytest.fixture(autouse=True)
+def made(monkeypatch):
+    """The disposals that exist. Every table and index has one."""
+    found, initialize = WeakSet(), Disposal.__init__
+
+    def record(self, *arguments):
+        initialize(self, *arguments)
+        found.add(self)
+
+    monkeypatch.setattr(Disposal, "__init__", record)
+    monkeypatch.setattr(reclaimer, "WORTH_BYTES", 1000)
+    thresholds = gc.get_threshold()
+    gc.freeze()  # the objects of other tests would make each collection slow
+    gc.set_threshold(0)
+    yield found
+    gc.set_threshold(*thresholds)
+    gc.unfreeze()
+
+
+def strays(made, *databases):
+    """The disposals with contents that no table of the databases has."""
+    live = {one for database in databases for store in database.engine.tables.values() for one in store.disposals()}
+    found = (reference() for reference in made.data.copy())
+    return sum(
+        bool(getattr(one._contents, "buckets", one._contents)) for one in found if one is not None and one not in live
+    )
+
+
+@pytest.fixture
+def client(service):
+    """Opens connections that prepare every statement."""
+    opened = []
+
+    def connect():
+        address = f"host=127.0.0.1 port={service.address.port} user=exdb dbname=test"
+        opened.append(psycopg.connect(address, autocommit=True, prepare_threshold=0))
+        return opened[-1]
+
+    yield connect
+    for one in opened:
+        one.close()
+
+
+def load(con, kind=""):
+    for sql in (f"CREATE {kind} TABLE big {COLUMNS}", "CREATE INDEX by_g ON big (g)", LOAD):
+        con.execute(sql)
+
+
+def use(con):
+    for sql in USES * 2:
+        con.execute(sql)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "statements",
+    [
+        "DROP TABLE big",
+        "DROP INDEX by_g",
+        "DROP SCHEMA public CASCADE",
+        "ALTER TABLE big ALTER g TYPE bigint",
+        "ALTER TABLE big DROP COLUMN s",
+        "ALTER TABLE big RENAME TO other; DROP TABLE other",
+        "BEGIN; DROP TABLE big; COMMIT",
+        "BEGIN; ALTER TABLE big ALTER g TYPE text; SELECT count(*) FROM big; COMMIT",
+        "BEGIN; ALTER TABLE big ALTER g TYPE text; SELECT count(*) FROM big; ROLLBACK",
+        "BEGIN; SAVEPOINT a; ALTER TABLE big ALTER g TYPE text; SELECT count(*) FROM big; ROLLBACK TO a",
+        "BEGIN; CREATE UNIQUE INDEX ON big (s); SELECT id FROM big WHERE s = 'a'; ROLLBACK",
+        "CREATE MATERIALIZED VIEW m AS SELECT * FROM big; SELECT count(*) FROM m; REFRESH MATERIALIZED VIEW m",
+        "CREATE TABLE child (id integer REFERENCES big); INSERT INTO child VALUES (1); DROP TABLE big CASCADE",
+        "CREATE TEMP TABLE c AS SELECT * FROM big; SELECT count(*) FROM c; DROP TABLE c",
+        "CREATE TEMP TABLE c AS SELECT * FROM big; SELECT count(*) FROM c; DISCARD TEMP",
+    ],
+)
+def test_storage_is_freed_beside_idle_sessions_with_prepared_statements(database, client, made, statements):
+    owner, idle = client(), [client() for _ in range(4)]
+    load(owner)
+    idle[1].execute("CREATE TEMP TABLE private (a integer)")
+    idle[2].execute("SET DateStyle = 'German'")
+    idle[3].execute("SET search_path = public, other")
+    for con in (owner, *idle):
+        use(con)
+    for sql in statements.split("; "):
+        owner.execute(sql)
+    eventually(lambda: not strays(made, database))
+
+
+def test_a_prepared_statement_reads_the_successor_of_a_freed_table(database, client, made):
+    owner, idle = client(), client()
+    load(owner)
+    assert idle.execute("SELECT count(*) FROM big").fetchone() == (ROWS,)
+    owner.execute("DROP TABLE big")
+    eventually(lambda: not strays(made, database))
+    owner.execute(f"CREATE TABLE big {COLUMNS}")
+    assert idle.execute("SELECT count(*) FROM big").fetchone() == (0,)
+
+
+def test_the_rows_of_a_rolled_back_table_are_freed(client):
+    con = client()
+    con.execute("BEGIN")
+    load(con)
+    use(con)
+    con.execute("ROLLBACK")
+    eventually(lambda: not any(type(one) is Overlay and len(one.writes) == ROWS for one in gc.get_objects()))
+
+
+def test_temporary_tables_are_freed_with_their_session(database, con, made):
+    con.autocommit = True
+    load(con, "TEMP")
+    use(con)
+    assert strays(made, database)
+    con.close()
+    eventually(lambda: not strays(made, database))
+
+
+def test_a_dropped_database_is_freed(database, made):
+    admin = database.connect()
+    admin.autocommit = True
+    admin.execute("CREATE DATABASE other")
+    con = database.connect("other")
+    con.autocommit = True
+    load(con)
+    use(con)
+    con.close()
+    admin.execute("DROP DATABASE other")
+    eventually(lambda: not strays(made, database))
+
+
+def test_every_node_frees_the_rows_and_their_certification_history(nodes, made):
+    connections = [node.connect() for node in nodes]
+    for con in connections:
+        con.autocommit = True
+    load(connections[0])
+    connections[0].execute("CREATE TABLE kept AS SELECT * FROM big WHERE id <= 100")
+    for con in connections:
+        use(con)
+    connections[0].execute("DROP TABLE big")
+    eventually(lambda: not strays(made, *nodes))
+    for node in nodes:
+        assert {entry[2] for entry in node.engine.certification.entries} == {node.engine.table("kept").definition.id}
+
+
+def test_a_snapshot_from_another_node_frees_the_tables_that_it_lacks(nodes, made):
+    con = nodes[0].connect()
+    con.autocommit = True
+    engine = nodes[0].engine
+    without = engine.dictionary
+    load(con)
+    use(con)
+    with engine.commit_lock:
+        adopt(engine, without, rows=lambda: engine.publish([], engine.head[1]))
+    eventually(lambda: not strays(made, *nodes))
+
+
+def test_a_streamed_result_reads_a_dropped_table_to_its_end(database, client, made):
+    owner, reader = client(), client()
+    load(owner)
+    rows = reader.cursor().stream("SELECT a.id, repeat(b.s, 100) FROM big a, big b WHERE b.id <= 100")
+    next(rows)
+    other = database.connect()
+    other.autocommit = True
+    other.execute("DROP TABLE big")
+    gc.collect()
+    assert sum(1 for _ in rows) == ROWS * 100 - 1
+    eventually(lambda: not strays(made, database))
+
+
+def test_a_table_is_freed_when_its_last_reader_ends(database, made, monkeypatch):
+    monkeypatch.setattr(reclaimer, "_PAUSES_S", (0.0,))
+    collected, collect = [], reclaimer.Reclaimer._collect
+    monkeypatch.setattr(reclaimer.Reclaimer, "_collect", lambda self: collected.append(collect(self)))
+    con = database.connect()
+    con.autocommit = True
+    load(con)
+    reader, store = database.engine.begin(), database.engine.table("big")
+    con.execute("DROP TABLE big")
+    eventually(lambda: collected)
+    assert reader.count(store) == ROWS
+    del store
+    reader.end()
+    eventually(lambda: not strays(made, database))
