@@ -79,8 +79,8 @@ class RowStream:
         self, guard: ConcurrencyGuard, planned: PlannedStatement, pin: SnapshotPin, rows: Iterator[Row]
     ) -> None:
         self.first: list[Row] = []
-        self._guard, self._planned, self._pin = guard, planned, pin
-        self._rows: Iterator[Row] | None = rows
+        self._guard, self._pin = guard, pin
+        self._query: tuple[Iterator[Row], PlannedStatement] | None = rows, planned
         self._has_more = True
         self._in_context = guard.in_own_context  # the DateStyle stays that of the start
 
@@ -88,26 +88,26 @@ class RowStream:
         """The next rows, or None after the last. An error fails the session's transaction and ends the stream."""
         if not self._has_more:
             return None
-        if self._rows is None:
+        if self._query is None:
             raise OperationalError("the query has been closed", sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE)
-        started, guard = perf_counter(), self._guard
+        started, guard, (rows, planned) = perf_counter(), self._guard, self._query
         try:
             if guard.running.thread > 0:  # FETCH takes several batches as one statement
-                taken: tuple[list[Row], bool] = self._in_context(_take_batch, self._rows, self._planned)
+                taken: tuple[list[Row], bool] = self._in_context(_take_batch, rows, planned)
             else:
-                taken = guard.run_cancellable(self._in_context, _take_batch, self._rows, self._planned)
+                taken = guard.run_cancellable(self._in_context, _take_batch, rows, planned)
         except BaseException:
             self.close()
             raise
         batch, self._has_more = taken
         if not self._has_more:
             self.close()
-        self._planned.usage.add_rest(len(batch), perf_counter() - started)
+        planned.usage.add_rest(len(batch), perf_counter() - started)
         return batch
 
     def close(self) -> None:
-        """Release the snapshot and the query's memory."""
-        self._rows = None
+        """Release the snapshot, the query's memory and its plan, which keeps the rows of a dropped table."""
+        self._query = None
         self._pin.release()
 
     def __del__(self) -> None:

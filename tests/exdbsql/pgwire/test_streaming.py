@@ -110,6 +110,17 @@ def test_a_batch_ends_when_its_rows_widen(connect, service, wide, query):
     session.close()
 
 
+def test_a_finished_stream_keeps_no_plan(connect, service):
+    connect()
+    session = service.database.open_session()
+    session.streams.is_enabled = True
+    more = session.run("SELECT * FROM t")[3]
+    assert more.__self__._query is not None
+    assert len(more()) == ROWS - streams.BATCH_ROWS
+    assert more.__self__._query is None and more() is None
+    session.close()
+
+
 def test_copy_writes_wide_rows_one_by_one():
     narrow, wide = [("x",)] * 500, [(None,), *[("x" * 100_000,)] * 99]
     assert [len(part) for part in writing._in_parts([narrow + wide])] == [500, *[1] * 100]
