@@ -9,7 +9,7 @@ rows that it has lost, as far as the process has not shrunk by their size.
 
 import gc
 import logging
-from time import monotonic
+from time import monotonic, thread_time
 from typing import Final
 
 from exdbsql.engine.txn.state import EngineState
@@ -30,6 +30,7 @@ _FULL: Final = 0.8
 _SCARCE: Final = 0.9
 _EXHAUSTED: Final = 0.95
 _RELEASE_PAUSE_S: Final = 1.0
+_TRIM_PAUSE_S: Final = 0.05
 _PAUSE_PER_WORK: Final = 20
 """Releasing memory stops all threads, so it may take only this part of the time."""
 
@@ -54,7 +55,7 @@ class MemoryBudget:
         self.statement_bytes = total_bytes // 4
         self.scarce_bytes = int(total_bytes * _SCARCE)
         self._engine, self.total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
-        self._release_at = self._warn_at = 0.0
+        self._release_at = self._trim_at = self._warn_at = 0.0
         self._wants_release = False
         self._room_for_rows = self._resident_with_room = 0
 
@@ -67,14 +68,19 @@ class MemoryBudget:
         """Restrict the engine's writes according to the size of the process, and return that size."""
         engine, resident, now = self._engine, resident_bytes(), monotonic()
         if (resident > self._full_bytes or self._wants_release) and now >= self._release_at:
-            self._wants_release, self._release_at = False, now + _RELEASE_PAUSE_S
+            self._wants_release, started = False, thread_time()
             if resident > self._full_bytes:
                 engine.forget_scans()
                 evict_caches()
                 gc.collect()  # a dropped table is part of reference cycles
             release_free_memory()
             resident = resident_bytes()
-            self._release_at += (monotonic() - now) * _PAUSE_PER_WORK
+            self._release_at = now + _RELEASE_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK
+        elif resident > self._full_bytes and now >= self._trim_at:  # memory that is already free must refuse no write
+            started = thread_time()
+            release_free_memory()
+            resident = resident_bytes()
+            self._trim_at = now + _TRIM_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK
         reusable = self._reusable_bytes(resident)
         if resident <= self._full_bytes:
             engine.allowed_growth = None

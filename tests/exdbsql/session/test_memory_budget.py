@@ -164,6 +164,15 @@ def test_a_full_node_reuses_the_memory_of_removed_rows(monkeypatch, samples, all
     assert engine.allowed_growth == allowed * MB
 
 
+def test_free_memory_is_returned_between_two_collections(monkeypatch):
+    size, engine = [850 * MB], SimpleNamespace(memory_used=0)
+    monkeypatch.setattr(memory_budget, "resident_bytes", lambda: size[-1])
+    monkeypatch.setattr(memory_budget, "release_free_memory", lambda: size.append(500 * MB))
+    budget = memory_budget.MemoryBudget(engine, 1000 * MB)
+    budget._release_at = float("inf")
+    assert (budget.enforce(), engine.allowed_growth) == (500 * MB, None)
+
+
 @pytest.mark.slow
 def test_a_node_stays_within_its_memory(tmp_path):
     command = [sys.executable, "-m", "exdbsql", "serve", "-c", write_config(tmp_path, 'memory = "400MB"')]
