@@ -14,6 +14,13 @@ def test_constraints_and_values_survive_concurrent_migrations(seeds):
             run_seed(seed, machine=machine, disks=seed % 2 == 1)
 
 
+@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 20), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_forgetting_the_keys_of_dropped_tables_changes_no_verdict(monkeypatch, seeds):
+    monkeypatch.setattr("exdbsql.engine.txn.certification.BULK", 1)  # the simulated tables are small
+    for seed in seeds:
+        run_seed(seed, machine=MigrationMachine, disks=seed % 2 == 1)
+
+
 def _without_ids(dictionary, delta):
     return apply_delta(dictionary, delta)._replace(ids={})
 

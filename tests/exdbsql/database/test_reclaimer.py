@@ -166,6 +166,15 @@ def test_every_node_frees_the_rows_and_their_certification_history(nodes, made):
         assert {entry[2] for entry in node.engine.certification.entries} == {node.engine.table("kept").definition.id}
 
 
+def test_a_rewritten_table_keeps_its_certification_history(nodes):
+    con = nodes[0].connect()
+    con.autocommit = True
+    load(con)
+    con.execute("ALTER TABLE big ALTER g TYPE text")
+    for node in nodes:
+        assert ROWS in [len(entry[4]) for entry in node.engine.certification.entries]
+
+
 def test_a_snapshot_from_another_node_frees_the_tables_that_it_lacks(nodes, made):
     con = nodes[0].connect()
     con.autocommit = True
