@@ -152,12 +152,12 @@ class CertificationHistory:
                     del touched[key]
 
     def forget_tables(self, dropped: Iterable[TableStore], added: Iterable[TableStore]) -> None:
-        """Drop the keys of large dropped tables, unless a replacement has taken them over.
+        """Drop the keys of large dropped tables. A table that is only replaced keeps its history.
 
-        No verdict depends on them: a snapshot for another node omits them too.
+        No verdict depends on them, because a transaction that used a dropped table is aborted.
         """
-        gone = {id(store.touched) for store in dropped if len(store.touched) >= BULK}
-        gone -= {id(store.touched) for store in added}
+        replaced = {store.definition.id for store in added}
+        gone = {id(one.touched) for one in dropped if one.definition.id not in replaced and len(one.touched) >= BULK}
         if gone:
             entries: Any = self.entries  # as in `note`
             self.entries = deque([entry for entry in entries if id(entry[3]) not in gone])

@@ -2,8 +2,10 @@
 
 import pytest
 
+from exdbsim.engine_machine import EngineMachine
 from exdbsim.migration_machine import CheckMachine, MigrationMachine, ReferenceMachine
 from exdbsim.runs import first_failure, run_seed
+from exdbsql.engine.txn import certification
 from exdbsql.schema.model.delta import apply_delta
 
 
@@ -16,9 +18,32 @@ def test_constraints_and_values_survive_concurrent_migrations(seeds):
 
 @pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 20), marks=pytest.mark.soak)], ids=["few", "many"])
 def test_forgetting_the_keys_of_dropped_tables_changes_no_verdict(monkeypatch, seeds):
-    monkeypatch.setattr("exdbsql.engine.txn.certification.BULK", 1)  # the simulated tables are small
+    monkeypatch.setattr(certification, "BULK", 1)  # the simulated tables are small
     for seed in seeds:
         run_seed(seed, machine=MigrationMachine, disks=seed % 2 == 1)
+
+
+class DroppingMachine(EngineMachine):
+    """Transfers stay open while a table is filled and dropped."""
+
+    ddl_share = 0.2
+
+    def _works(self):
+        return self._transfer, self._transfer, self._transfer, self._extra
+
+
+@pytest.mark.slow
+def test_forgetting_the_keys_of_other_tables_is_found(monkeypatch):
+    monkeypatch.setattr(certification, "BULK", 1)
+    for seed in range(4):
+        run_seed(seed, machine=DroppingMachine)
+
+    def forget_all(history, dropped, added):
+        for entry in history.entries if dropped else ():
+            entry[3].clear()
+
+    monkeypatch.setattr(certification.CertificationHistory, "forget_tables", forget_all)
+    assert first_failure(range(30), lambda replica: None, DroppingMachine) is not None
 
 
 def _without_ids(dictionary, delta):

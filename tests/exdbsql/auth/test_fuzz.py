@@ -103,7 +103,7 @@ def test_damaged_logins(database, admin, certificates, seed, rounds):
             target = parse_target(f"exdb://ann:{password}@localhost/?sslmode={mode}")
             auth = Authenticator(policy, lambda: database.engine.dictionary.access)
             open_session = Mock(side_effect=OperationalError("admitted"))
-            service = Mock(authenticator=auth, logins=set(), refusal=lambda _: None, open_session=open_session)
+            service = Mock(authenticator=auth, logins=set(), refusal=lambda *_, **__: None, open_session=open_session)
             service.database = database
             pipe = Pipe(rng, Login(service))
             pipe.protocol.connection_made(pipe)
