@@ -29,6 +29,9 @@ _FULL: Final = 0.8
 
 _SCARCE: Final = 0.9
 _EXHAUSTED: Final = 0.95
+_HOLLOW: Final = 0.1
+"""While so much of the budget is free for reuse, INSERT needs more memory only while it runs."""
+
 _RELEASE_PAUSE_S: Final = 1.0
 _TRIM_PAUSE_S: Final = 0.05
 _PAUSE_PER_WORK: Final = 20
@@ -47,17 +50,19 @@ class MemoryBudget:
 
     Attributes:
         statement_bytes: the default of `work_mem`.
-        total_bytes: the size of the process above which even a large DELETE fails.
-        scarce_bytes: the size of the process above which only small statements succeed.
     """
 
     def __init__(self, engine: EngineState, total_bytes: int) -> None:
         self.statement_bytes = total_bytes // 4
-        self.scarce_bytes = int(total_bytes * _SCARCE)
-        self._engine, self.total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
+        self._engine, self._total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
         self._release_at = self._trim_at = self._warn_at = 0.0
-        self._wants_release = False
+        self._wants_release = self._is_hollow = False
         self._room_for_rows = self._resident_with_room = 0
+
+    def is_scarce(self, resident: int, command: str = "") -> bool:
+        """Whether a statement with this command tag must not enlarge a process of this size."""
+        may_use_all = command == "DELETE" or (command == "INSERT" and self._is_hollow)
+        return command != "TRUNCATE" and resident > self._total_bytes * (1 if may_use_all else _SCARCE)
 
     def release_soon(self) -> None:
         """Return the memory of a failing statement to the system, once the statement has freed it."""
@@ -82,10 +87,11 @@ class MemoryBudget:
             resident = resident_bytes()
             self._trim_at = now + _TRIM_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK
         reusable = self._reusable_bytes(resident)
+        self._is_hollow = reusable > self._total_bytes * _HOLLOW
         if resident <= self._full_bytes:
             engine.allowed_growth = None
             return resident
-        is_exhausted = resident > self.total_bytes * _EXHAUSTED
+        is_exhausted = resident > self._total_bytes * (1 if self._is_hollow else _EXHAUSTED)
         engine.allowed_growth = min(reusable, SMALL_BYTES) if is_exhausted else max(reusable, SMALL_BYTES)
         engine.memory_ceiling = 0  # fast paths then leave the check to `check_growth`
         if now >= self._warn_at:
@@ -93,7 +99,7 @@ class MemoryBudget:
             log.warning(
                 "the node uses %d of its %d MB of memory: transactions that add many rows fail with 53200",
                 resident // 2**20,
-                self.total_bytes // 2**20,
+                self._total_bytes // 2**20,
             )
         return resident
 

@@ -163,9 +163,7 @@ class Watchdog:
             raise OperationalError(NodeOutOfMemory.message, sqlstate=OUT_OF_MEMORY, hint=MAKING_ROOM)
 
     def _is_scarce(self, resident: int, command: str = "") -> bool:
-        if self.budget is None or command == "TRUNCATE":
-            return False
-        return resident > (self.budget.total_bytes if command == "DELETE" else self.budget.scarce_bytes)
+        return self.budget is not None and self.budget.is_scarce(resident, command)
 
     def _run(self) -> None:
         idle_pause_s, counted = _LONGEST_PAUSE_S, 0

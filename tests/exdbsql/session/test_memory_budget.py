@@ -149,7 +149,9 @@ def test_the_watchdog_knows_the_command_that_removes_rows(database, monkeypatch)
         ([(850, 400), (850, 100), (860, 400)], 1),
         ([(850, 400), (790, 100), (820, 100)], 240),
         ([(850, 400), (300, 100), (850, 100)], 1),
-        ([(850, 400), (990, 100)], 1),
+        ([(850, 400), (990, 100)], 300),
+        ([(850, 400), (1010, 100)], 1),
+        ([(850, 400), (990, 350)], 1),
         ([(850, 400), (990, 400)], 0),
     ],
 )
@@ -162,6 +164,8 @@ def test_a_full_node_reuses_the_memory_of_removed_rows(monkeypatch, samples, all
         engine.memory_used = rows * MB
         budget.enforce()
     assert engine.allowed_growth == allowed * MB
+    if samples[-1][0] > 900:
+        assert budget.is_scarce(samples[-1][0] * MB, "INSERT") == (allowed <= 1)
 
 
 def test_free_memory_is_returned_between_two_collections(monkeypatch):
