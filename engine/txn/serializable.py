@@ -174,6 +174,11 @@ class SerializableTransaction(Transaction):
         self._reads_of(store).read_all()
         return super().items(store)
 
+    def keys(self, store: TableStore) -> list[Key]:
+        """All keys, in no particular order."""
+        self._reads_of(store).read_all()
+        return super().keys(store)
+
     def count(self, store: TableStore) -> int:
         """How many rows there are."""
         self._reads_of(store).read_all()

@@ -104,7 +104,7 @@ def test_damaged_logins(database, admin, certificates, seed, rounds):
             auth = Authenticator(policy, lambda: database.engine.dictionary.access)
             open_session = Mock(side_effect=OperationalError("admitted"))
             service = Mock(authenticator=auth, logins=set(), refusal=lambda *_, **__: None, open_session=open_session)
-            service.database = database
+            service.database, service.free_connections = database, 1
             pipe = Pipe(rng, Login(service))
             pipe.protocol.connection_made(pipe)
             with pytest.raises(Error) as caught:
