@@ -34,6 +34,8 @@ _LONGEST_PAUSE_S: Final = 0.05
 _SHORTEST_PAUSE_S: Final = 0.001
 _MEMORY_PAUSE_S: Final = 0.01
 _IDLE_PAUSE_S: Final = 0.025
+_LEAST_GROWTH_BYTES: Final = 16 * 2**20
+"""A smaller `work_mem` would fail short statements at random, depending on the sample and on the allocator's reserves."""
 
 
 class StatementTimedOut(StatementCancelled):
@@ -203,7 +205,7 @@ class Watchdog:
             if limits.timeout_s is not None and now - seen.since >= limits.timeout_s:
                 running.cancel(StatementTimedOut, number)
             elif limits.memory_bytes is not None and seen.resident:
-                measured[running] = limits.memory_bytes
+                measured[running] = max(limits.memory_bytes, _LEAST_GROWTH_BYTES)
         self._limit_memory(measured, resident)
 
     def _limit_memory(self, limits: dict[Cancellation, int], resident: int) -> None:

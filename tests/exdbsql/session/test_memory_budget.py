@@ -126,6 +126,17 @@ def test_statements_that_make_room_get_more_memory(monkeypatch, command, residen
     assert statement.reason is expected
 
 
+@pytest.mark.parametrize(("growth", "expected"), [(15, None), (17, StatementTooLarge)])
+def test_a_tiny_work_mem_allows_some_growth(monkeypatch, growth, expected):
+    monkeypatch.setattr(watchdog, "page_faults", lambda thread=None: 0)
+    watch, statement = Watchdog(), Statement()
+    statement.thread = 1
+    for resident in (100, 100 + growth):
+        monkeypatch.setattr(watchdog, "resident_bytes", lambda resident=resident: resident * MB)
+        watch._look([(statement, watchdog.Limits(memory_bytes=64 * 1024))])
+    assert statement.reason is expected
+
+
 def test_the_watchdog_knows_the_command_that_removes_rows(database, monkeypatch):
     session, commands, delete_many = database.open_session(), [], Transaction.delete_many
 
