@@ -21,7 +21,7 @@ from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
 from exdbsql.cluster.host.incarnations import usable
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.information import NodeInfo
-from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters
+from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters, check_bool
 from exdbsql.cluster.threads import callbacks
 from exdbsql.cluster.transport.discover import discover as discover_members
 from exdbsql.database.database import Database
@@ -80,7 +80,7 @@ def init_runtime(
     """
     global _runtime
     for name, value in (("is_disk", is_disk), ("is_shm", is_shm), ("is_debug", is_debug), ("cluster", cluster)):
-        _check_bool(name, value)
+        check_bool(name, value)
     if tmgr not in TRANSACTION_MANAGERS:
         raise InvalidParameterError(f"tmgr: unknown transaction manager {tmgr!r}", hint='"mvcc"')
     if cluster and tmgr != "mvcc":
@@ -90,11 +90,6 @@ def init_runtime(
     if is_shm and not name_lock.IS_SUPPORTED:
         raise NotSupportedError("databases cannot be shared between processes (is_shm=True) on this system")
     _runtime = Runtime(is_disk, tmgr, is_shm, is_debug, cluster)
-
-
-def _check_bool(name: str, value: object) -> None:
-    if not isinstance(value, bool):
-        raise InvalidParameterError(f"{name}: expected True or False, got {type(value).__name__} {value!r}")
 
 
 def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = False) -> Dictionary:
@@ -212,11 +207,11 @@ def open_database(
         raise InvalidParameterError(
             f"dictionary: expected a Dictionary, got {type(dictionary).__name__}", hint="load_dictionary() makes one"
         )
-    _check_bool("is_disk", is_disk)
+    check_bool("is_disk", is_disk)
     if is_disk:
         _require_disk("is_disk")
-    _check_bool("is_shm", is_shm)
-    _check_bool("check_node_id", check_node_id)
+    check_bool("is_shm", is_shm)
+    check_bool("check_node_id", check_node_id)
     if clusterParams is not None and not runtime.cluster:
         raise InvalidParameterError("clusterParams: init_runtime() was called without cluster=True")
     if clusterParams is not None and not isinstance(clusterParams, ClusterParams):
@@ -404,7 +399,7 @@ def restore(
         OperationalError: the backup is damaged (XX001), the directory has data (55000), or a disk operation failed.
         InvalidParameterError: an argument is invalid.
     """
-    _check_bool("is_disk", is_disk)
+    check_bool("is_disk", is_disk)
     if not isinstance(clusterParams, ClusterParams | None):
         raise InvalidParameterError(f"clusterParams: expected ClusterParams, got {type(clusterParams).__name__}")
     if (dictionary is not None or clusterParams is not None) and not isinstance(dictionary, Dictionary):

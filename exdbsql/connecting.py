@@ -4,10 +4,11 @@ import asyncio
 from pathlib import Path
 
 from exdbsql.client.remote_session import connect_remote
+from exdbsql.cluster.parameters import check_bool
 from exdbsql.common.address import is_remote_target
 from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
-from exdbsql.schema.errors import InterfaceError, InvalidParameterError
+from exdbsql.schema.errors import InterfaceError
 
 
 def connect(target: str | Path | None = None, *, plain_values: bool = False) -> Connection:
@@ -25,10 +26,7 @@ def connect(target: str | Path | None = None, *, plain_values: bool = False) -> 
         OperationalError: no node responds (08001), or the directory is in use (55006), damaged (XX001) or inaccessible
             (58030).
     """
-    if not isinstance(plain_values, bool):
-        raise InvalidParameterError(
-            f"plain_values: expected True or False, got {type(plain_values).__name__} {plain_values!r}"
-        )
+    check_bool("plain_values", plain_values)
     connection = _connect(target)
     connection.plain_values = plain_values
     return connection

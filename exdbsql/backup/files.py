@@ -8,6 +8,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
+from exdbsql.backup.information import PathName
 from exdbsql.engine.log.wal import io_error
 from exdbsql.schema.base.disk_sync import sync_data, sync_file, sync_folder
 from exdbsql.schema.errors import InvalidParameterError
@@ -15,7 +16,6 @@ from exdbsql.schema.errors import InvalidParameterError
 UNFINISHED: Final = ".partial"
 SYNC_BYTES: Final = 4 << 20
 """Data is synced in steps of this size, because one large sync would delay the log's syncs on the same disk."""
-from exdbsql.backup.information import PathName
 
 
 def as_path(name: PathName) -> Path:

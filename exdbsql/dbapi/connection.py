@@ -243,7 +243,7 @@ class Connection:
             if self._cancellations != cancellations:
                 raise canceled()
 
-        from exdbsql.backup.writer import write_backup
+        from exdbsql.backup.writer import write_backup  # loads the engine
 
         return write_backup(self._cluster.backup, path, all_nodes, report)
 

@@ -98,7 +98,7 @@ class Cursor:
         self._check_open()
         self._forget()
         check_text(sql)
-        from exdbsql.commands.control import parse_control
+        from exdbsql.commands.control import parse_control  # loads the SQL parser
 
         statement = parse_control(sql)
         if not isinstance(statement, Statement) or statement.file is not None:

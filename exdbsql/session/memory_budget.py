@@ -1,7 +1,7 @@
 """Divides the memory of a node between rows and statements, and restricts writes when it runs out.
 
-The estimate of the rows omits indexes, old versions, open transactions and cursors. The size of the process therefore
-has the last word.
+The estimate of the rows omits indexes, old versions, open transactions and cursors. Writes are therefore also limited by
+the size of the process.
 
 Python returns freed memory to the system only in part, and uses the rest again. A full node may therefore replace the
 rows that it has lost, as far as the process has not shrunk by their size.
@@ -29,7 +29,7 @@ _FULL: Final = 0.8
 
 _SCARCE: Final = 0.9
 _EXHAUSTED: Final = 0.95
-_HOLLOW: Final = 0.1
+_MUCH_REUSABLE: Final = 0.1
 """While so much of the budget is free for reuse, INSERT needs more memory only while it runs."""
 
 _RELEASE_PAUSE_S: Final = 1.0
@@ -56,12 +56,12 @@ class MemoryBudget:
         self.statement_bytes = total_bytes // 4
         self._engine, self._total_bytes, self._full_bytes = engine, total_bytes, int(total_bytes * _FULL)
         self._release_at = self._trim_at = self._warn_at = 0.0
-        self._wants_release = self._is_hollow = False
+        self._wants_release = self._has_much_reusable = False
         self._room_for_rows = self._resident_with_room = 0
 
     def is_scarce(self, resident: int, command: str = "") -> bool:
         """Whether a statement with this command tag must not enlarge a process of this size."""
-        may_use_all = command == "DELETE" or (command == "INSERT" and self._is_hollow)
+        may_use_all = command == "DELETE" or (command == "INSERT" and self._has_much_reusable)
         return command != "TRUNCATE" and resident > self._total_bytes * (1 if may_use_all else _SCARCE)
 
     def release_soon(self) -> None:
@@ -87,11 +87,11 @@ class MemoryBudget:
             resident = resident_bytes()
             self._trim_at = now + _TRIM_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK
         reusable = self._reusable_bytes(resident)
-        self._is_hollow = reusable > self._total_bytes * _HOLLOW
+        self._has_much_reusable = reusable > self._total_bytes * _MUCH_REUSABLE
         if resident <= self._full_bytes:
             engine.allowed_growth = None
             return resident
-        is_exhausted = resident > self._total_bytes * (1 if self._is_hollow else _EXHAUSTED)
+        is_exhausted = resident > self._total_bytes * (1 if self._has_much_reusable else _EXHAUSTED)
         engine.allowed_growth = min(reusable, SMALL_BYTES) if is_exhausted else max(reusable, SMALL_BYTES)
         engine.memory_ceiling = 0  # fast paths then leave the check to `check_growth`
         if now >= self._warn_at:

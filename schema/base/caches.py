@@ -1,6 +1,7 @@
 """Bounds the caches whose keys are users' text, and empties the caches of a process that is short of memory."""
 
 import re
+from abc import ABC, abstractmethod
 from collections.abc import Callable
 from functools import lru_cache, wraps
 from typing import Any, Final, TypeVar, cast
@@ -17,15 +18,15 @@ LONG_KEYS: Final = 2**19
 _ITEM_LENGTH: Final = 8
 
 
-class Evictable:
+class Evictable(ABC):
     """A cache that `evict_caches` reaches for as long as it exists."""
 
     def __init__(self) -> None:
         _caches[id(self)] = self
 
+    @abstractmethod
     def evict(self) -> None:
         """Discard the entries, unless they take little memory. Any thread may call this method."""
-        raise NotImplementedError
 
 
 _caches: Final[WeakValueDictionary[int, Evictable]] = WeakValueDictionary()

@@ -173,7 +173,7 @@ def list_types(context: Context, argument: str) -> None:
 
 def list_functions(context: Context, argument: str) -> None:
     """``\\df [PATTERN]``: SQL cannot create functions, so it lists the built-in ones with fixed argument types."""
-    from exdbsql.engine.query.functions.registry import REGISTRY
+    from exdbsql.engine.query.functions.registry import REGISTRY  # loads the engine
 
     rows = {
         (

@@ -57,12 +57,12 @@ def output_to(context: Context, argument: str) -> None:
 
 def dump(context: Context, argument: str) -> None:
     """``\\dump [FILE]``"""
+    from exdbsql.shell.execution.dump import write_dump  # loads the engine
+
     with ExitStack() as stack:
         file = stack.enter_context(opened_file(_file_name(argument), replacing)) if argument else None
         progress = stack.enter_context(progress_bar("dump")) if file else lambda done, total: None
         write = file.write if file else lambda data: context.output.write(data.decode())
-        from exdbsql.shell.execution.dump import write_dump
-
         warnings = context.link.call(lambda con: write_dump(cast(Connection, con), write, progress), "")
     for warning in warnings:
         context.output.complain(f"WARNING: {warning}")

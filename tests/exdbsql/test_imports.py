@@ -64,8 +64,8 @@ def test_public_names_are_those_that_type_checkers_see():
     tree = ast.parse(Path(exdbsql.__file__).read_text(encoding="utf-8"))
     block = next(node for node in tree.body if isinstance(node, ast.If))
     declared = {}
-    exec(compile(ast.Module(block.body, []), "declarations", "exec"), {}, declared)  # noqa: S102
+    exec(compile(ast.Module(block.body, []), "declarations", "exec"), {}, declared)  # noqa: S102 - the package's own imports
     assert declared == {name: getattr(exdbsql, name) for name in exdbsql.__all__}
     assert set(exdbsql.__all__) <= set(dir(exdbsql))
     with pytest.raises(AttributeError, match="no attribute 'conect'"):
-        exdbsql.conect  # noqa: B018
+        exdbsql.conect()
