@@ -49,6 +49,7 @@ class StatementTooLarge(StatementCancelled):
 
     message = "out of memory: the statement needs more than work_mem, whose default follows from the memory limit"
     sqlstate = OUT_OF_MEMORY
+    hint = "Process fewer rows in each statement, or raise the limit with SET work_mem."
 
 
 class NodeOutOfMemory(StatementCancelled):

@@ -110,7 +110,7 @@ def test_work_mem(filled: Database, connect: Connect, query: Query) -> None:
     for name in ("rows", "sort", "insert"):
         with pytest.raises(OperationalError, match="work_mem") as caught:
             con.execute(ENDLESS[name])
-        assert caught.value.sqlstate == "53200"
+        assert caught.value.sqlstate == "53200" and "SET work_mem" in caught.value.hint
         check_intact(con, query)
 
 
