@@ -33,6 +33,17 @@ def leader_first(cluster):
     return sorted(range(3), key=lambda node: not roles[node])
 
 
+def keeps_holders(cluster, node):
+    """Whether the node's doubt about advisory locks has ended. Until then, another election ends new holders too."""
+    try:
+        with connect(cluster, node) as connection:
+            for sql in ("SELECT pg_advisory_lock(99)", "SELECT pg_sleep(0.3)", "SELECT pg_advisory_unlock(99)"):
+                connection.execute(sql)
+    except psycopg.errors.AdminShutdown:
+        return False
+    return True
+
+
 def shows_standby(connection):
     """Whether the node calls itself a standby. All forms must agree."""
     state = connection.execute(STATE).fetchone()
@@ -141,4 +152,5 @@ def test_a_node_among_silent_ones_ends_its_holders_and_is_a_standby_until_they_r
             for node in (1, 2):
                 cluster.processes[node].send_signal(signal.SIGCONT)
         eventually(lambda: not value(observer, "SELECT pg_is_in_recovery()"))
+        eventually(lambda: keeps_holders(cluster, 0))
         assert value(observer, "SELECT pg_try_advisory_lock(1)")
