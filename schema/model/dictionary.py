@@ -30,6 +30,7 @@ from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differenc
 from exdbsql.schema.model.lookups import Lookup, Term
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of
 from exdbsql.schema.model.relation_names import RelationNames
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.script import dictionary_sql
 from exdbsql.schema.model.table import (
     Check,
@@ -44,6 +45,7 @@ from exdbsql.schema.model.table import (
     UniqueKey,
     View,
 )
+from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.model.wire import (
     index_from_wire,
     index_to_wire,
@@ -96,6 +98,8 @@ class Dictionary:
         access: roles, owners and privileges.
         schemas: the stored names of the schemas of all databases.
         databases: the default settings of each database. The default database is "".
+        routines: by name, all overloads in the order of their creation.
+        triggers: by table or view, in the order of their names.
     """
 
     tables: PersistentMap[str, Table] = field(default_factory=PersistentMap)
@@ -110,6 +114,8 @@ class Dictionary:
     access: Access = INITIAL_ACCESS
     schemas: frozenset[str] = frozenset({PUBLIC_SCHEMA})
     databases: PersistentMap[str, Mapping[str, str]] = field(default_factory=lambda: PersistentMap({"": {}}))
+    routines: PersistentMap[str, tuple[Routine, ...]] = field(default_factory=PersistentMap)
+    triggers: PersistentMap[str, tuple[Trigger, ...]] = field(default_factory=PersistentMap)
     # A copy inherits the lookups of its original, and brings them up to date when it first uses them.
     _structure: Lookup = field(default=Lookup(structural_terms), compare=False, repr=False)
     _references: Lookup = field(default=Lookup(textual_terms), compare=False, repr=False)

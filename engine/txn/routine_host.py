@@ -1,0 +1,120 @@
+"""The interface between statements, the routines that they call, and the session that runs both.
+
+A statement asks the host for the compiled form of a routine or trigger. That function gives its own statements back to
+the host, which runs them through the statement pipeline. Generated code finds the host in ``txn.given_values.host``.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.triggers import Event, Trigger
+from exdbsql.schema.types.sql_types import SqlType
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+
+class RoutineCall(NamedTuple):
+    """A routine with the actual types of one call.
+
+    Attributes:
+        argument_types: one for each of ``routine.arguments``, with polymorphic types resolved.
+        result_type: of the value or of each element of a set. A record type has its attributes if they are known.
+    """
+
+    routine: Routine
+    argument_types: tuple[SqlType, ...]
+    result_type: SqlType
+
+
+class TriggerCall(NamedTuple):
+    """A trigger for one event. `row_type` is the composite type of its relation."""
+
+    trigger: Trigger
+    event: Event
+    row_type: SqlType
+
+
+RoutineFunction = Callable[..., Any]
+"""``f(txn, *inputs)`` returns a stored value, which is a `Record` for several outputs, or a list of them for a set."""
+
+TriggerFunction = Callable[["Transaction", Row | None, Row | None], Row | None]
+"""``f(txn, old, new)`` returns a row of the relation or None. Rows are tuples in the order of the columns."""
+
+
+class Variable(NamedTuple):
+    """A value that a routine gives to its statements. `key` identifies it to the routine."""
+
+    key: Any
+    type: SqlType
+
+
+class Variables(Protocol):
+    """The names that a statement of a routine sees besides columns.
+
+    Attributes:
+        on_conflict: what a name means that is also a column: "error", "use_variable" or "use_column".
+    """
+
+    on_conflict: str
+
+    def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
+        """The variable that a dotted name begins with, and the number of parts that name it."""
+        ...
+
+    def numbered(self, number: int) -> Variable | None:
+        """The variable ``$number``."""
+        ...
+
+
+class NestedStatement(Protocol):
+    """A statement of a routine. It plans itself again when definitions or the search path have changed.
+
+    Attributes:
+        uses: the variables whose values `run` takes, in this order.
+        columns: the names and types of the latest result, or None if the statement returns no rows.
+        tag: the command, such as SELECT or CREATE TABLE.
+    """
+
+    uses: tuple[Variable, ...]
+    columns: tuple[tuple[str, SqlType], ...] | None
+    tag: str
+
+    def run(self, txn: "Transaction", values: tuple[Any, ...]) -> list[Row] | int:
+        """Return the rows, or else the number of changed rows."""
+        ...
+
+
+class RoutineHost(Protocol):
+    """The services of a session."""
+
+    def function(self, call: RoutineCall) -> RoutineFunction:
+        """The compiled routine, with its SET clauses, its role and the depth limit. The caller handles STRICT."""
+        ...
+
+    def trigger(self, call: TriggerCall, transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
+        """The compiled function of a trigger, as in `function`."""
+        ...
+
+    def prepare(self, sql: str, variables: Variables, *, read_only: bool = False) -> NestedStatement:
+        """Plan a query or change, or parse a utility statement. `read_only` applies to routines that are not volatile."""
+        ...
+
+    def notice(self, notice: Notice) -> None:
+        """Send a message to the client, once even if the statement runs again."""
+        ...
+
+    def begin_subtransaction(self, txn: "Transaction") -> Any:
+        """Return a mark for `end_subtransaction`."""
+        ...
+
+    def end_subtransaction(self, txn: "Transaction", mark: Any, *, undo: bool) -> None:
+        """Keep or undo the writes, DDL, settings, notifications and trigger events since the mark."""
+        ...
+
+    def end_transaction(self, *, commit: bool, chain: bool) -> "Transaction":
+        """COMMIT or ROLLBACK in a procedure or DO block. Return the next transaction, or raise 2D000."""
+        ...

@@ -1,0 +1,37 @@
+"""Definitions of triggers."""
+
+from dataclasses import dataclass
+from typing import Literal
+
+Timing = Literal["BEFORE", "AFTER", "INSTEAD OF"]
+Event = Literal["INSERT", "UPDATE", "DELETE", "TRUNCATE"]
+Firing = Literal["origin", "disabled", "replica", "always"]
+
+
+@dataclass(frozen=True, slots=True)
+class Trigger:
+    """A trigger on a table or view.
+
+    Attributes:
+        relation, function: stored names.
+        columns: those of UPDATE OF.
+        condition: the canonical SQL text of WHEN, over ``old`` and ``new``.
+        old_table, new_table: the names of the transition tables.
+        firing: the values of ``session_replication_role`` under which it fires.
+    """
+
+    name: str
+    relation: str
+    timing: Timing
+    events: tuple[Event, ...]
+    function: str
+    for_each_row: bool = False
+    arguments: tuple[str, ...] = ()
+    columns: tuple[str, ...] = ()
+    condition: str | None = None
+    old_table: str | None = None
+    new_table: str | None = None
+    is_constraint: bool = False
+    is_deferrable: bool = False
+    is_initially_deferred: bool = False
+    firing: Firing = "origin"
