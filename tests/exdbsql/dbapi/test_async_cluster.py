@@ -150,8 +150,11 @@ def test_without_quorum_each_waiting_commit_is_told(tmp_path: Path) -> None:
         asyncio.run(main())
 
 
-def test_a_commit_that_is_cancelled_ends_by_itself(tmp_path: Path) -> None:
-    """Whether it was in time nobody can know; but it ends one way, and the connection goes on."""
+@pytest.mark.parametrize("in_thread", [False, True])
+def test_a_commit_that_is_cancelled_ends_by_itself(tmp_path: Path, monkeypatch, in_thread) -> None:
+    """The outcome is unknown, but the transaction ends and the connection stays usable."""
+    if in_thread:  # as when another commit holds the commit lock
+        monkeypatch.setattr(Forecast, "commits_soon", False)
     with nodes(tmp_path, (1, 1, 1)) as made:
 
         async def main() -> None:
@@ -163,6 +166,7 @@ def test_a_commit_that_is_cancelled_ends_by_itself(tmp_path: Path) -> None:
                 commit.cancel()
                 with contextlib.suppress(asyncio.CancelledError):
                     await commit
+                await con.run(lambda: None)  # A commit that had to run in a thread is still finishing.
                 assert con.transaction_state == "idle"
             await con.execute("INSERT INTO t VALUES (?, 'a')", (1000,))
             await con.commit()

@@ -42,7 +42,7 @@ def play(request: pytest.FixtureRequest, database: Database) -> Callable[[Scenar
                 return con
 
             await asyncio.wait_for(scenario(connect), 30)
-        assert not fibers._borrowed
+        assert asyncio.get_running_loop() not in fibers._borrowed
 
     return lambda scenario: asyncio.run(run(scenario))
 
@@ -299,10 +299,10 @@ def test_one_that_is_forgotten_gives_back_what_it_has(database: Database) -> Non
     async def main() -> None:
         con = database.connect_async()
         await con.execute("INSERT INTO t VALUES (1, 'a', 1)")
-        assert fibers._borrowed
+        assert asyncio.get_running_loop() in fibers._borrowed
         del con
         await asyncio.sleep(0.01)
-        assert not fibers._borrowed
+        assert asyncio.get_running_loop() not in fibers._borrowed
 
     asyncio.run(main())
     eventually(lambda: database.n_sessions == 0)  # a thread may hold on to the last statement for a moment
@@ -546,7 +546,7 @@ def test_a_close_that_is_cancelled_ends_and_says_so(database: Database, monkeypa
             with pytest.raises(asyncio.CancelledError):
                 await ending
         assert con.closed
-        assert not fibers._borrowed
+        assert asyncio.get_running_loop() not in fibers._borrowed
 
     asyncio.run(asyncio.wait_for(main(), 30))
 
@@ -577,9 +577,9 @@ def test_a_connection_is_for_the_loop_in_which_it_was_made(database: Database) -
 
     asyncio.run(make())
     asyncio.run(misuse())  # the first loop is closed
-    made.clear()
+    loop = made.pop()._loop
     gc.collect()
-    assert not fibers._borrowed
+    assert loop not in fibers._borrowed
     eventually(lambda: database.n_sessions == 0, "the worker thread drops the last reference to the connection")
 
     async def both() -> None:
