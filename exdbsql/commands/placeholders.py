@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
+from exdbsql.schema.base.statements import defines_routine
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
 
 _AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit", "union", "intersect", "except", "on")
@@ -23,7 +24,7 @@ def replace_placeholders(text: str, replacements: Mapping[int, str]) -> tuple[st
     """Replace placeholders, numbered from 0. Also return where positions in the new text shift, and by how much."""
     parts, shifts = [], []
     done = growth = 0
-    tokens = list(scan(text))
+    tokens = [] if defines_routine(text) else list(scan(text))
     unnamed = set(_single_token_columns(tokens))
     for token in tokens:
         if new := replacements.get(placeholder_number(token) - 1):

@@ -4,7 +4,7 @@ import re
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.statements import StatementText
+from exdbsql.schema.base.statements import Splitter, StatementText
 from exdbsql.schema.base.tokens import TokenKind, scan, unfinished_error
 from exdbsql.schema.errors import DataError
 
@@ -25,6 +25,7 @@ class ScriptReader:
             ProgrammingError: a string, a quoted name or a comment is not terminated.
         """
         text, start, end = self._text, None, 0
+        splitter = Splitter()
         for token in scan(text, self._position):
             self._position = token.end
             if token.kind is TokenKind.UNFINISHED:
@@ -32,7 +33,7 @@ class ScriptReader:
             if start is None and token.is_symbol("\\"):
                 self._position = self._next_line()
                 return StatementText(text[token.start : self._position].rstrip(), token.start)
-            if not token.is_symbol(";"):
+            if not splitter.ends_statement(token):
                 start, end = token.start if start is None else start, token.end
             elif start is not None:
                 break

@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
-from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.base.statements import outside_bodies, split_statements
 from exdbsql.schema.errors import Error
 from exdbsql.shell.commands import registry
 from exdbsql.shell.commands.registry import Command, Invocation
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
-from exdbsql.shell.connection.words import command_place, words
+from exdbsql.shell.connection.words import command_place
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 
@@ -33,7 +33,7 @@ class Dispatcher:
             return executor.run_sql(context, text, where)
         statement, unfinished = text[:place], ""
         if not self._takes_statement(behind):
-            end = max((word.end for word in words(statement) if word.text == ";"), default=0)
+            end = max((token.end for token in outside_bodies(statement) if token.is_symbol(";")), default=0)
             statement, unfinished = statement[:end], statement[end:]
         outcome = self._run_command(context, behind, where, statement)
         if not executor.is_blank(unfinished):

@@ -8,11 +8,11 @@ semicolon.
 
 import os
 import re
-from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
 from exdbsql.schema.base.encodings import BYTE_ORDER_MARK
+from exdbsql.schema.base.statements import Splitter
 from exdbsql.schema.base.tokens import scan
 from exdbsql.shell.commands import registry
 from exdbsql.shell.connection.words import command_place
@@ -38,7 +38,7 @@ def inputs(lines: Iterable[str], unfinished: Callable[[], str] = str) -> Iterato
     """Cut lines into inputs. `unfinished` gives the part of the last input that the next one continues."""
     gathered: list[str] = []
     unscanned: list[str] = []  # the end of `gathered`, from the start of a token
-    started = 1
+    splitter, started = Splitter(), 1
     counted = lines if isinstance(lines, Lines) else Lines(lines)
     for read in counted:
         line = read
@@ -55,13 +55,18 @@ def inputs(lines: Iterable[str], unfinished: Callable[[], str] = str) -> Iterato
         if not _may_end(line):
             continue
         text = "".join(unscanned)
-        last = deque(scan(text), maxlen=1)
-        if not last or last[0].is_symbol(";") or command_place(text) is not None:
+        last = None
+        for token in scan(text):  # the last token may be unfinished, so the next round scans it again
+            if last is not None:
+                splitter.ends_statement(last)
+            last = token
+        has_command = command_place(text) is not None and command_place("".join(gathered)) is not None
+        if last is None or (last.is_symbol(";") and not splitter.in_body) or has_command:
             yield _input("".join(gathered), started)
-            kept = unfinished()
+            splitter, kept = Splitter(), unfinished()
             gathered, unscanned = ([kept], [kept]) if kept else ([], [])
         else:
-            unscanned = [text[last[0].start :]]
+            unscanned = [text[last.start :]]
     rest = "".join(gathered)
     if not is_blank(rest):
         yield _input(rest, started)

@@ -4,11 +4,12 @@
 """
 
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from exdbsql.schema.base.identifiers import quote_text
+from exdbsql.schema.base.statements import defines_routine, outside_bodies
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
 
 _KINDS: Final = {
@@ -37,7 +38,11 @@ class Word:
 
 def words(text: str) -> Iterator[Word]:
     """The words of `text` without white space and comments."""
-    for token in scan(text):
+    return _words(scan(text), text)
+
+
+def _words(tokens: Iterable[Token], text: str) -> Iterator[Word]:
+    for token in tokens:
         kind, start, end = kind_of(token, text), token.start, token.end
         before = text[start - 1 : start]
         if kind == "variable" and (before.isalnum() or before == "_"):  # a slice such as a[low:high]
@@ -57,10 +62,10 @@ def kind_of(token: Token, text: str) -> str:
 
 
 def command_place(text: str) -> int | None:
-    """Where the first backslash command begins that stands in or behind SQL, outside strings, names and comments; or None."""
+    """The offset of the first backslash command outside strings, names, comments and routine bodies, or None."""
     if "\\" not in text:
         return None
-    ends = (token.end for token in scan(text) if token.is_symbol("\\"))
+    ends = (token.end for token in outside_bodies(text) if token.is_symbol("\\"))
     return next((end - 1 for end in ends if text[end : end + 1].isalpha() or text.startswith("?", end)), None)
 
 
@@ -80,18 +85,20 @@ def unquoted(word: Word) -> str:
 
 def variables_of(text: str) -> list[str]:
     """The names of the ``:name`` placeholders of `text`, in order, each once."""
+    if defines_routine(text):
+        return []
     return list(dict.fromkeys(word.text[1:] for word in words(text) if word.kind == "variable"))
 
 
 def interpolate(text: str, values: Mapping[str, str], *, plain: bool = False) -> str:
     """Replace ``:'name'`` by a literal and ``:"name"`` by an identifier. With `plain`, replace ``:name`` too.
 
-    Unknown names stay unchanged, as in psql.
+    Unknown names stay unchanged, as in psql. So does the body of a routine.
     """
     if not values or ":" not in text:
         return text
     parts, done, colon_end = [], 0, -1
-    for word in words(text):
+    for word in _words(outside_bodies(text), text):
         if word.text == ":":
             colon_end = word.end
         elif word.start == colon_end and word.text[0] in "'\"" and word.text[1:-1] in values:

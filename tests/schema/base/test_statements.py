@@ -53,6 +53,27 @@ def test_semicolons_end_statements_only_outside_strings_and_comments(sql: str, e
     assert texts(sql) == expected
 
 
+@pytest.mark.parametrize(
+    "routine",
+    [
+        "create function f() returns int begin atomic select 1; select 2; end",
+        "CREATE OR REPLACE PROCEDURE p() BEGIN /* ; */ ATOMIC ;; END",
+        "create function f() returns int begin atomic end",
+        "create function f() returns int begin atomic select case when a then case b when 1 then 2 end end; end",
+        "create function f() returns int begin atomic select t.end, 1 as end, 'end', \"end\"; select 1 case; end",
+        "create function f() returns int begin atomic select 1 as as; end",
+        "create function f(begin int) returns int return case when begin > 0 then 1 end",
+        "create function f() returns int as $é_1$ begin atomic $$; $é_1$",
+        "select begin atomic from t",
+        "create table function (begin atomic)",
+    ],
+)
+def test_a_routine_is_one_statement(routine: str) -> None:
+    assert texts(f"begin; {routine}; {routine}; end") == ["begin", routine, routine, "end"]
+    assert is_complete(routine + ";")
+    assert not any(is_complete(routine[: at + 1]) for at, character in enumerate(routine) if character == ";")
+
+
 def test_statements_know_where_they_begin() -> None:
     sql = "  a ;\n/* c */ b 'x' -- end\n"
     assert split_statements(sql) == [StatementText("a", 2), StatementText("b 'x'", sql.index("b"))]
