@@ -11,6 +11,7 @@ import pytest
 import exdbsql as exdb
 from exdbsql.common.address import Address
 from exdbsql.server.service import SqlService
+from exdbsql.session.forecast import Forecast
 from waiting import eventually
 
 from ..real_nodes import Nodes, nodes
