@@ -27,7 +27,8 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
     statistics = DatabaseStatistics(database, context)
     parts = [cte.statement for cte in tree.with_.tables] if tree.with_ else []
     if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
-        plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None)))
+        results = () if context.variables is None else context.variables.results
+        plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None), results))
         optimised = optimise(without_unused_outputs(plan) if context.has_queries_in_from else plan, statistics)
         bound = BoundStatement("select", query=optimised, columns=output_columns(plan))
     else:

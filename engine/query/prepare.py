@@ -12,7 +12,7 @@ valid for one version of the definitions. After DDL, they take over each earlier
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cache, partial
@@ -51,7 +51,9 @@ from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, gener
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values, converter
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
+from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.query.short_statements import is_index_read, is_short, sequence_demand
+from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.base.stored_names import without_prefixes
@@ -70,6 +72,9 @@ register_compiler(COMPILER)
 register_resolver(VIEW_RESOLVER)
 
 T = TypeVar("T")
+
+_Given = ParameterTypes | VariableUses
+"""What decides the types of a statement's parameters, besides their context."""
 
 _CACHED_TEXTS: Final = 2048
 _CACHED_LONG_SHAPES: Final = 16
@@ -223,10 +228,39 @@ class Planner:
         Raises ProgrammingError (syntax, names, types), DataError (a literal that its type cannot hold),
         NotSupportedError (what exdbsql lacks, by name); all with `position` where it is known.
         """
+        return self._undisturbed(_Plans.prepare, sql, types)
+
+    def prepare_nested(
+        self,
+        sql: str,
+        variables: Variables,
+        tables: Mapping[str, SqlType] | None = None,
+        known: Sequence[Variable] = (),
+        results: Sequence[SqlType] = (),
+    ) -> tuple[Bound, tuple[Variable, ...]]:
+        """Plan a statement of a routine, and return it with the variables that it uses. The plan is not cached.
+
+        Its parameters are the rows of each of `tables`, and then the stored values of these variables.
+
+        Args:
+            sql: the text, whose literals become constants.
+            variables: the names that it sees besides columns.
+            tables: the row types of the transition tables, by name.
+            known: variables that come first, such as those of an earlier plan.
+            results: the types of those result columns of a query that are untyped literals.
+        """
+
+        def prepared(plans: _Plans) -> tuple[Bound, tuple[Variable, ...]]:
+            uses = VariableUses(variables, tables or {}, list(known), results)
+            return plans.prepare_nested(sql, uses), tuple(uses.uses)
+
+        return self._undisturbed(prepared)
+
+    def _undisturbed(self, prepare: Callable[..., T], *arguments: Any) -> T:
         while True:
             plans = self.current()
             try:
-                bound = plans.prepare(sql, types)
+                bound = prepare(plans, *arguments)
             except Exception:
                 if plans.database is self.catalog.in_force:
                     raise
@@ -327,6 +361,12 @@ class _Plans:
                 self._texts[sql] = bound
         return bound
 
+    def prepare_nested(self, sql: str, uses: VariableUses) -> Bound:
+        """As :meth:`Planner.prepare_nested`."""
+        if _EXPLAIN.match(sql) and (options := read_explain(sql)) is not None:
+            return self._explain(sql, options, uses)
+        return Bound(self._compile(sql, _lifted(sql, uses), uses)[0], (), sql, self.database.dictionary)
+
     def find(self, sql: str) -> Bound | None:
         """As :meth:`Planner.find`."""
         lifted = lift_literals(sql)
@@ -356,10 +396,10 @@ class _Plans:
                 self._lasting.add(key, shape)
         return self._with_literals(statement, lifted, sql)
 
-    def _compile(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> tuple[PreparedStatement, set[int]]:
+    def _compile(self, sql: str, lifted: LiftedText, types: _Given) -> tuple[PreparedStatement, set[int]]:
         return deeply(lambda: self._compiled(sql, lifted, types))
 
-    def _compiled(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> tuple[PreparedStatement, set[int]]:
+    def _compiled(self, sql: str, lifted: LiftedText, types: _Given) -> tuple[PreparedStatement, set[int]]:
         names: set[str] = set()
         token = looked_up.set(names)
         try:
@@ -431,7 +471,7 @@ class _Plans:
         return statement, {i for i in range(count) if context.slots[i].pinned}
 
     def _bound(
-        self, sql: str, lifted: LiftedText, types: ParameterTypes
+        self, sql: str, lifted: LiftedText, types: _Given
     ) -> tuple[ParsedStatement, StatementContext, BoundStatement]:
         """The statement parsed, bound and optimised; long runs of literals as one thing where they can be."""
         text, runs = shortened(sql, lifted.literals)
@@ -441,13 +481,18 @@ class _Plans:
             return self._bound_with(sql, sql, Runs(), lifted, types)
 
     def _bound_with(
-        self, sql: str, text: str, runs: Runs, lifted: LiftedText, types: ParameterTypes
+        self, sql: str, text: str, runs: Runs, lifted: LiftedText, types: _Given
     ) -> tuple[ParsedStatement, StatementContext, BoundStatement]:
-        parsed = replace(parse_statement(text), text=sql)
-        context = StatementContext.of(parsed, self.database.dictionary, lifted.literals)
-        context.runs, context.names = runs, self.visible
-        for slot, t in zip(context.slots[len(lifted.literals) :], types, strict=False):
-            slot.type, slot.given = t, t is not None
+        if isinstance(types, VariableUses):
+            parsed = parse_statement(sql, in_routine=True)
+            context = StatementContext.in_routine(parsed, self.visible, types)
+            parsed = replace(parsed, placeholders=context.placeholders)
+        else:
+            parsed = replace(parse_statement(text), text=sql)
+            context = StatementContext.of(parsed, self.database.dictionary, lifted.literals)
+            context.runs, context.names = runs, self.visible
+            for slot, t in zip(context.slots[len(lifted.literals) :], types, strict=False):
+                slot.type, slot.given = t, t is not None
         functions = self._planner.user_functions
         context.functions, context.aggregates = functions.functions, functions.aggregates
         try:
@@ -456,21 +501,21 @@ class _Plans:
             error._table_ids = tuple(table.id for table in context.tables.values())
             raise
 
-    def _function(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> Run:
+    def _function(self, sql: str, lifted: LiftedText, types: _Given) -> Run:
         """The statement's function, planned for the present sizes of its tables."""
         return compile_statement(self._bound(sql, lifted, types)[2], self.database).call
 
-    def _stream_function(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> Run | None:
+    def _stream_function(self, sql: str, lifted: LiftedText, types: _Given) -> Run | None:
         """The same for the streaming form."""
         return _stream(self._bound(sql, lifted, types)[2], self.database)
 
-    def _explain(self, sql: str, options: ExplainOptions, types: ParameterTypes) -> Bound:
+    def _explain(self, sql: str, options: ExplainOptions, types: _Given) -> Bound:
         analyze = options.analyze
         text = " " * options.start + sql[options.start :]
-        inner = self.prepare(text, types)
+        inner = self.prepare_nested(text, types) if isinstance(types, VariableUses) else self.prepare(text, types)
 
         def explained(txn: Any, parameters: tuple[Any, ...]) -> list[tuple[str]]:
-            now, _ = self._compile(text, lift_literals(text), types)  # for the tables as they are now
+            now, _ = self._compile(text, _lifted(text, types), types)  # for the tables as they are now
             shown = now.source.rstrip().split("\n") if options.python else now.explanation.get() or []
             shown = list(map(without_prefixes, shown))
             if analyze:
@@ -499,6 +544,10 @@ class _Plans:
             table_locks=inner.statement.table_locks,
         )
         return Bound(statement, inner.literals, sql, inner.dictionary)
+
+
+def _lifted(sql: str, given: _Given) -> LiftedText:
+    return LiftedText((sql,), ()) if isinstance(given, VariableUses) else lift_literals(sql)
 
 
 def _plan_bytes(sql: str, source: str, values: int) -> int:

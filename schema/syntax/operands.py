@@ -196,7 +196,8 @@ def read_array(reader: Reader, start: int) -> nodes.Array:
 def read_index(reader: Reader) -> nodes.Index:
     """Read a subscript or a slice. ``[:name]`` is a placeholder, but ``[1:name]`` is a slice."""
     start = reader.take().start
-    lower = None if reader.key == ":" else operators.read_expression(reader)
+    is_name = reader.only_numbered and reader.key == PARAMETER and reader.tokens[reader.at].value[0] == ":"
+    lower = None if reader.key == ":" or is_name else operators.read_expression(reader)
     token = reader.tokens[reader.at]
     if reader.key == PARAMETER and token.value[0] == ":":
         word = next(scan(reader.text[: token.end], token.start + 1))

@@ -43,9 +43,10 @@ class ParsedStatement:
     placeholders: Placeholders
 
 
-def parse_statement(text: str) -> ParsedStatement:
-    """Parse a query or a data change."""
+def parse_statement(text: str, *, in_routine: bool = False) -> ParsedStatement:
+    """Parse a query or a data change. In a routine, ``?`` and ``:name`` are no placeholders."""
     reader = _reader(text)
+    reader.only_numbered = in_routine
     if reader.key not in _BEGINNINGS:
         _refuse_beginning(reader)
     return ParsedStatement(read_whole(reader, read_statement), text, reader.placeholders)

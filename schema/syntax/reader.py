@@ -60,9 +60,10 @@ class Reader:
         keys: for each token, the word or the symbol, or else the constant of its kind. `END` follows the last token.
         at: the index of the next token.
         key: its key.
+        only_numbered: whether ``?`` and ``:name`` are no placeholders.
     """
 
-    __slots__ = ("at", "key", "keys", "placeholders", "text", "tokens")
+    __slots__ = ("at", "key", "keys", "only_numbered", "placeholders", "text", "tokens")
 
     def __init__(self, text: str, tokens: list[Token] | None = None) -> None:
         tokens = tokenize(text) if tokens is None else tokens
@@ -74,6 +75,7 @@ class Reader:
         end = tokens[-1].end if tokens else 0
         self.tokens = tokens + [Token(_SYMBOL, END, end, end)] * _LOOKAHEAD
         self.placeholders = Placeholders()
+        self.only_numbered = False
         self.at = 0
         self.key = self.keys[0]
 
@@ -179,6 +181,8 @@ class Reader:
         """Consume a placeholder and return its number, from 0."""
         found, written = self.placeholders, self.tokens[self.at].value
         style: Style = "qmark" if written == "?" else "named" if written[0] == ":" else "numeric"
+        if self.only_numbered and style != "numeric":
+            raise self.error()
         if found.style not in (None, style):
             message = f"placeholders of two styles ({found.style}, {style}) in one statement"
             raise syntax_error(self.text, self.start, message, "use only ?, only :name, or only $1")

@@ -23,6 +23,7 @@ from exdbsql.engine.query.binder import (
     structures,
     system_columns,
     texts,
+    variables,
     whole_rows,
 )
 from exdbsql.engine.query.binder import catalog_functions as catalog
@@ -135,6 +136,11 @@ class ExpressionBinder:
     # leaves
 
     def column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
+        if self.context.variables is not None:
+            return variables.column_or_variable(self.scope, node, lambda: self._column(node))
+        return self._column(node)
+
+    def _column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
         source = whole_rows.source_of(self, node)
         if source is not None:
             return records.whole_row(self, node, source)
@@ -148,6 +154,8 @@ class ExpressionBinder:
         return self.context.literal(node)
 
     def parameter(self, node: syntax.Parameter) -> Expr:
+        if self.context.variables is not None:
+            return variables.numbered(self.context, node)
         return self.context.parameter(node.number)
 
     def boolean(self, node: syntax.Boolean) -> Expr:

@@ -10,6 +10,7 @@ from exdbsql.engine.query.binder.locking_clauses import InheritedClause, Locking
 from exdbsql.engine.query.binder.system_columns import needs_row_ids, scan_of
 from exdbsql.engine.query.binder.system_relations import system_relation
 from exdbsql.engine.query.binder.table_functions import FunctionsInFrom
+from exdbsql.engine.query.binder.variables import transition_table
 from exdbsql.engine.query.catalog.oids import CATALOGS, class_oid
 from exdbsql.engine.query.functions.session_functions import FUNCTION_VIEWS
 from exdbsql.engine.query.ir.plan import (
@@ -86,6 +87,8 @@ class FromBinder:
         if cte is not None:
             self.add(node, alias, rel, cte.readable_columns(self.context, node))
             return cte.scan(rel, alias)
+        if (transition := transition_table(self, node, alias, rel)) is not None:
+            return transition
         system = self.function_view(node, alias, rel) or system_relation(self, node, alias, rel)
         if system is not None:
             return system

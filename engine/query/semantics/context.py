@@ -9,10 +9,12 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from exdbsql.engine.query.functions.relative_dates import relative_date
-from exdbsql.engine.query.ir.expressions import Const, Expr, Param
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.parser.lexical import Literal, read_literal
 from exdbsql.engine.query.parser.literal_lists import Runs
 from exdbsql.engine.query.semantics.name_log import NameLog
+from exdbsql.engine.query.semantics.variables import VariableUses
+from exdbsql.engine.txn.routine_host import Variable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
@@ -23,6 +25,7 @@ from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -66,6 +69,7 @@ class StatementContext:
     Attributes:
         only_checks: the plan of a stored view is made only to validate the view or to find its columns.
         session_names: in the query of a view, the names of the session. The system catalogs show its database.
+        variables: set for a statement of a routine, which has no lifted literals and no other parameters.
     """
 
     text: str
@@ -88,6 +92,7 @@ class StatementContext:
     runs: Runs = field(default_factory=Runs)
     made: dict[str, Any] = field(default_factory=dict)
     session_names: Names | None = None
+    variables: VariableUses | None = None
     names: Names = field(init=False)
 
     def __post_init__(self) -> None:
@@ -100,6 +105,17 @@ class StatementContext:
     def of(cls, parsed: ParsedStatement, dictionary: Dictionary, literals: Sequence[Literal]) -> "StatementContext":
         """The context for a parsed statement."""
         return cls(parsed.text, dictionary, parsed.placeholders, literals, parsed.tree)
+
+    @classmethod
+    def in_routine(cls, parsed: ParsedStatement, names: Names, variables: VariableUses) -> "StatementContext":
+        """The context for a statement of a routine."""
+        context = cls(parsed.text, names.dictionary, Placeholders("numeric"), (), parsed.tree)
+        context.names, context.variables = names, variables
+        context.slots = [Slot() for _ in variables.tables]
+        context.placeholders.count = len(context.slots)
+        for variable in variables.uses:
+            context.variable(variable)
+        return context
 
     def new_rel(self) -> int:
         """A relation number not used yet."""
@@ -140,6 +156,28 @@ class StatementContext:
         slot = len(self.literals) + number
         self.slots[slot].reuse()
         return Param(self.slots[slot].type, True, slot)
+
+    def variable(self, variable: Variable) -> Param:
+        """The parameter of a routine's variable."""
+        assert self.variables is not None
+        slot, kind = self.variables.slot(variable), base_and_domain(variable.type)[0]
+        if slot == len(self.slots):
+            self.slots.append(Slot(kind, given=True))
+            self.placeholders.count += 1
+        return Param(kind, True, slot)
+
+    def variable_fields(self, variable: Variable) -> list[tuple[str, Expr]]:
+        """The names and values of the fields of a variable."""
+        record = self.variable(variable)
+        return [
+            (name, Call(base_and_domain(kind)[0], True, "field", f"{{0}}.values[{i}]", (record,)))
+            for i, (name, kind) in enumerate(record.known_type.attributes or ())
+        ]
+
+    @property
+    def transition_tables(self) -> Mapping[str, SqlType]:
+        """The row types of a trigger's transition tables, by name."""
+        return {} if self.variables is None else self.variables.tables
 
     def resolve(self, expr: Expr, target: SqlType, mode: str = STRICT) -> Expr:
         """Give an expression of unknown type the type `target`."""
@@ -210,6 +248,9 @@ class StatementContext:
 
     def table(self, node: syntax.TableRef, privilege: str | None = "SELECT") -> Table:
         """Resolve a table name, and require a privilege on the table."""
+        if len(node.parts) == 1 and node.parts[0] in self.transition_tables:
+            message = f'relation "{node.parts[0]}" cannot be the target of a modifying statement'
+            raise NotSupportedError(message, position=node.start, statement=self.text)
         name = self.relation_name(node)
         table = self.dictionary.tables.get(name)
         view = None if table is not None else self.dictionary.views.get(name)
@@ -230,6 +271,13 @@ class StatementContext:
     def error(self, node: syntax.Node | None, message: str, state: str, hint: str | None = None) -> ProgrammingError:
         """A ProgrammingError at a node's position."""
         return ProgrammingError(message, sqlstate=state, position=_position_of(node), statement=self.text, hint=hint)
+
+    def ambiguous_variable(self, node: syntax.ColumnRef | syntax.Star) -> ProgrammingError:
+        """The error for a name that is both a column and a variable."""
+        name = ".".join(node.parts) + ".*" * isinstance(node, syntax.Star)
+        error = self.error(node, f'column reference "{name}" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
+        error.detail = "It could refer to either a PL/pgSQL variable or a table column."
+        return error
 
     def unsupported(self, node: syntax.Node | None, what: str) -> NotSupportedError:
         """A NotSupportedError at a node's position."""

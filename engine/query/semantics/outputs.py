@@ -39,9 +39,10 @@ class Output:
     origin: Origin | None = None
 
 
-def settle(context: StatementContext, plan: Plan) -> Plan:
-    """The plan with outputs of unknown type made text."""
-    return convert_outputs(context, plan, [c.type or TEXT for c in output_columns(plan)])
+def settle(context: StatementContext, plan: Plan, defaults: Sequence[SqlType] = ()) -> Plan:
+    """The plan with outputs of unknown type made text, or the type at their position in `defaults`."""
+    types = [c.type or (defaults[i] if i < len(defaults) else TEXT) for i, c in enumerate(output_columns(plan))]
+    return convert_outputs(context, plan, types)
 
 
 def convert_outputs(context: StatementContext, plan: Plan, types: Sequence[SqlType | None]) -> Plan:

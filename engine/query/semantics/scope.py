@@ -180,6 +180,8 @@ class Scope:
             raise self.context.unsupported(node, "a column name with a database")
         alias = parts[-1]
         source = self.source(alias, parts[0] if len(parts) > 1 else None)
+        if self.context.variables is not None and isinstance(node, syntax.Star):
+            source = self._record_variable(node, source) or source
         if source is not None:
             return source
         known = [s for scope in self.outwards() for s in (*scope.relations, *scope.out_of_reach)]
@@ -190,6 +192,22 @@ class Scope:
             message = f'missing FROM-clause entry for table "{alias}"'
             hint = did_you_mean(alias, {s.alias for s in self.sources})
         raise self.context.error(node, message, sqlstate.UNDEFINED_TABLE, hint)
+
+    def _record_variable(self, node: syntax.Star, relation: Source | None) -> Source | None:
+        """The fields of the variable that ``name.*`` refers to, if it does. `relation` has the same name."""
+        uses = self.context.variables
+        assert uses is not None
+        found, on_conflict = uses.named(node.parts), uses.variables.on_conflict
+        if found is None or found[1] < len(node.parts) or not found[0].type.is_record:
+            return None
+        if relation is not None and on_conflict != "use_variable":
+            if on_conflict == "error":
+                raise self.context.ambiguous_variable(node)
+            return None
+        if found[0].type.attributes is None:
+            raise self.context.error(node, "record type has not been registered", sqlstate.WRONG_OBJECT_TYPE)
+        fields = [Visible(name, None, 0, value) for name, value in self.context.variable_fields(found[0])]
+        return joined_source(node.parts[-1], self.context.new_rel(), fields, [one.name for one in fields])
 
     def origin(self, expr: Expr) -> Origin | None:
         """The origin of an expression that is an unconverted column of this scope or an enclosing one."""
