@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.queries import types_in_query
@@ -46,6 +46,8 @@ def _taken(name: str) -> ProgrammingError:
 def require_types(table: Table, types: Mapping[str, SqlType]) -> None:
     """The enum types of a table's columns exist, with the same labels (42704)."""
     for column in table.columns:
+        if (column.type.element or column.type).is_composite:
+            raise NotSupportedError("a column of a row type is not supported")
         enum = user_type(column)
         if enum is not None and types.get(enum.name) != enum:
             raise type_missing(enum.name, types)

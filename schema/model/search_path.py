@@ -21,6 +21,7 @@ from exdbsql.schema.base.stored_names import (
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
+from exdbsql.schema.model.row_types import find_type, relation_of
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -187,8 +188,11 @@ class Names:
 
     @property
     def types(self) -> Mapping[str, SqlType]:
-        """The database's types for the parsers: by stored name, by schema and name, and by name if visible."""
-        return self.dictionary.types if self.path.is_stored else _VisibleTypes(self)
+        """The database's types for the parsers: by stored name, by schema and name, and by name if visible.
+
+        Row types can be looked up, but are not listed.
+        """
+        return _VisibleTypes(self)
 
     def is_visible(self, stored: str) -> bool:
         """Whether the unqualified name of a relation or type means that object."""
@@ -225,16 +229,21 @@ class _VisibleTypes(Mapping[str, SqlType]):
         self._names = names
 
     def __getitem__(self, spelling: str) -> SqlType:
-        database = self._names.path.database
+        names = self._names
         schema, is_qualified, name = spelling.partition(SEPARATOR)
         if not is_qualified:
-            stored = self._names.type((spelling,))
+            stored = names.type((spelling,))
+            if stored not in names.dictionary.types:
+                stored = names.relation((spelling,))
+        elif schema == TEMPORARY_SCHEMA and names.is_temporary(name):
+            stored = name
         else:
-            stored = stored_name(database, schema, name) if schema else spelling
-            note_names(stored)
-        if split_name(stored)[0] != database:
+            stored = stored_name(names.path.database, schema, name) if schema else spelling
+        note_names(relation_of(stored))
+        found = find_type(names.dictionary, stored) if names.path.is_stored or names.in_database(stored) else None
+        if found is None:
             raise KeyError(spelling)
-        return self._names.dictionary.types[stored]
+        return found
 
     def __iter__(self) -> Iterator[str]:
         for stored in self._names.dictionary.types:
@@ -248,6 +257,3 @@ class _VisibleTypes(Mapping[str, SqlType]):
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
-
-    def __bool__(self) -> bool:
-        return bool(self._names.dictionary.types)

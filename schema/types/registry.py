@@ -47,7 +47,8 @@ class TypeDefinition:
         array_oid: 0 if there is no array type.
         length: ``typlen``.
         layout: the letters of ``typcategory``, ``typalign`` and ``typstorage``.
-        conversions: makes the conversions for given parameters. None if the type only occurs in the catalogs.
+        conversions: makes the conversions for given parameters. None if the type only occurs in the catalogs and in
+            routines. Its values are strings then.
         spellings: the words that name the type in SQL, if it takes no parameters.
         base: a type with the same values. The type converts implicitly wherever its base does, and the Python driver
             reports the base.

@@ -27,6 +27,7 @@ json                  str                            the text as written; no equ
 jsonb                 jsonb.Jsonb                    immutable document
 any[]                 array.Array                    immutable sequence, of any number of dimensions
 record                record.Record                  a row value; never stored
+composite types       record.Record                  see `composite_types`
 enum types            enum_value.EnumValue           equals its label, orders by declaration
 ===================== ============================== =====================================================
 
@@ -52,6 +53,7 @@ from exdbsql.schema.types import (
     record_types,
     row_version_types,
     standard_types,
+    text_types,
 )
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
@@ -80,6 +82,10 @@ GUARD_NAMES: Final[dict[str, object]] = {
     "adapt": adapt,
 }
 """What the source that :meth:`SqlType.guard` gives refers to: merge it into the globals of generated code."""
+
+_TEMPORAL: Final = frozenset(
+    {"date", "time without time zone", "timestamp without time zone", "timestamp with time zone"}
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,7 +164,7 @@ class SqlType:
     @property
     def is_temporal(self) -> bool:
         """Whether this is a date, a time or a timestamp."""
-        return self.name == "date" or self.name.startswith("time")
+        return self.name in _TEMPORAL
 
     @property
     def is_array(self) -> bool:
@@ -177,8 +183,13 @@ class SqlType:
 
     @property
     def is_record(self) -> bool:
-        """Whether this is the type of row values."""
-        return self.labels is None and self.name == "record"
+        """Whether the values are rows, of the type record or of a composite type."""
+        return self.attributes is not None or (self.labels is None and self.name == "record")
+
+    @property
+    def is_composite(self) -> bool:
+        """Whether this is a named type of rows."""
+        return self.attributes is not None and self.name != "record"
 
     @property
     def scalar_types(self) -> "list[SqlType]":
@@ -207,7 +218,7 @@ class SqlType:
         if self.element is not None:
             element = self.element.represented_as
             return self if element is self.element else array_of(element)
-        definition = None if self.is_enum else TYPES.by_name.get(self.name)
+        definition = None if self.is_enum or self.is_composite else TYPES.by_name.get(self.name)
         return self if definition is None or definition.base is None else SqlType(definition.base)
 
     @property
@@ -243,9 +254,9 @@ def _conversions(t: SqlType) -> Conversions:
     if t.labels is not None:
         return enum_types.enum_conversions(t.name, t.labels)
     definition = TYPES.by_name.get(t.name)
-    if definition is None or definition.conversions is None:
+    if definition is None:
         raise InternalError(f"there is no SQL type called {t.name!r}")
-    return definition.conversions(t)
+    return text_types.text_conversions() if definition.conversions is None else definition.conversions(t)
 
 
 BOOLEAN: Final = SqlType("boolean")

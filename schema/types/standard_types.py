@@ -3,7 +3,7 @@
 from typing import Final
 
 from exdbsql.schema.types import datetime_types, interval_types, json_types, number_types, text_types
-from exdbsql.schema.types.registry import Modifiers, TypeDefinition
+from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
 from exdbsql.schema.values.conversion import Conversions
 
 
@@ -65,4 +65,12 @@ TYPES: Final = (
     _T("internal", "internal", 2281, 0, 8, "Pdp", io_prefix="internal_"),
     _T("anyelement", "anyelement", 2283, 0, 4, "Pip", io_prefix="anyelement_"),
     _T("anyenum", "anyenum", 3500, 0, 4, "Pip", io_prefix="anyenum_"),
+    _T("anynonarray", "anynonarray", 2776, 0, 4, "Pip", io_prefix="anynonarray_"),
+    _T("anycompatible", "anycompatible", 5077, 0, 4, "Pip", io_prefix="anycompatible_"),
+    _T("anycompatiblearray", "anycompatiblearray", 5078, 0, -1, "Pdx", io_prefix="anycompatiblearray_"),
+    _T("anycompatiblenonarray", "anycompatiblenonarray", 5079, 0, 4, "Pip", io_prefix="anycompatiblenonarray_"),
+    _T("trigger", "trigger", 2279, 0, 4, "Pip", io_prefix="trigger_"),
+    _T("event_trigger", "event_trigger", 3838, 0, 4, "Pip", io_prefix="event_trigger_"),
+    _T("refcursor", "refcursor", 1790, 2201, -1, "Uix", base="text", io_prefix="text",
+       binary=BinaryForm(str.encode, bytes.decode)),
 )  # fmt: skip

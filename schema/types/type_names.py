@@ -93,8 +93,8 @@ def read_type(reader: TokenReader) -> SqlType:
     return base_and_domain(read_declared_type(reader))[0]
 
 
-def read_declared_type(reader: TokenReader) -> SqlType:
-    """Like `read_type`, but a domain is not replaced by its base type."""
+def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
+    """Like `read_type`, but a domain is not replaced by its base type. `further` has more built-in types."""
     token = reader.peek()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         raise reader.syntax_error(expected="a type")
@@ -102,7 +102,8 @@ def read_declared_type(reader: TokenReader) -> SqlType:
     if found is None:
         _read_schema(reader, token)
         with reader.at(reader.peek() or token):
-            found = read_plain_type(reader, reader.take())
+            name = reader.take()
+            found = further.get(name.value) or read_plain_type(reader, name)
     if not _read_array_suffix(reader):
         return found
     if isinstance(found, Domain):
@@ -154,6 +155,8 @@ def read_plain_type(reader: TokenReader, token: Token) -> SqlType:
         return _interval(reader)
     if name == "double" and reader.accept("precision"):
         return t.DOUBLE
+    if name == "refcursor":  # It is not reserved, so that stored types of this name remain usable.
+        return _plain(name)
     if name == "float":
         return _float(reader)
     raise _unknown(reader, token)

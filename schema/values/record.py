@@ -1,4 +1,4 @@
-"""`Record`, the immutable Python class of row values.
+"""`Record`, the immutable Python class of row values, and its text (record_in and record_out).
 
 As in PostgreSQL, each value knows the names and types of its fields, so that rows of different shapes can share the
 type ``record``. Records compare field by field (record_cmp): NULL equals NULL and sorts last.
@@ -12,10 +12,16 @@ from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.size_limits import checked_join
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values.array import element_order
+from exdbsql.schema.values.conversion import shortened
 
+_SPACES: Final = " \t\n\r\v\f"
 _MUST_QUOTE: Final = re.compile(r'[(),"\\ \t\n\r\v\f]|\A\Z')
+_QUOTED: Final = r'"((?:[^"\\]++|\\.|"")*+)"'
+_FIELD: Final = re.compile(rf'(?:[^,)"\\]++|\\.|{_QUOTED})*+', re.DOTALL)
+_QUOTED_OR_ESCAPED: Final = re.compile(rf"{_QUOTED}|\\(.)", re.DOTALL)
+_ESCAPED: Final = re.compile(r'[\\"](.)', re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,11 +31,13 @@ class Shape:
     Attributes:
         attributes: the name and the `SqlType` of each field. In a driver, the types are None.
         sort_keys: the positions of the fields that have a collation, with the function that gives their sort key.
+        composite: the named type of the records, or None.
         padded: the positions of the char(n) fields, whose trailing spaces do not count.
     """
 
     attributes: tuple[tuple[str, Any], ...]
     sort_keys: tuple[tuple[int, Callable[[Any], Any]], ...] = ()
+    composite: Any = None
     names: tuple[str, ...] = field(init=False, compare=False)
     types: tuple[Any, ...] = field(init=False, compare=False)
     padded: tuple[int, ...] = field(init=False, compare=False)
@@ -106,11 +114,11 @@ class Record(Sequence[Any]):
         return f"Record({', '.join(f'{name}={value!r}' for name, value in zip(self.names, self.values, strict=True))})"
 
     def __reduce__(self) -> tuple[object, ...]:
-        return Record, (self.values, Shape(self.attributes))
+        return Record, (self.values, Shape(self.attributes, composite=self.shape.composite))
 
 
 def format_record(texts: Iterable[str | None]) -> str:
-    """PostgreSQL's text of a record, given that of each field."""
+    """The text of a record, given that of each field."""
     return "(" + checked_join(",", map(_quoted, texts)) + ")"
 
 
@@ -118,3 +126,35 @@ def _quoted(text: str | None) -> str:
     if text is None or not _MUST_QUOTE.search(text):
         return text or ""
     return '"' + text.replace("\\", "\\\\").replace('"', '""') + '"'
+
+
+def split_record(text: str, count: int) -> list[str | None]:
+    """The texts of the `count` fields of a record. Raises DataError 22P02."""
+    body = text.lstrip(_SPACES)
+    if not body.startswith("("):
+        raise _malformed(text, "Missing left parenthesis.")
+    fields: list[str | None] = []
+    at = 1
+    for number in range(count):
+        if number and body[at] != ",":
+            raise _malformed(text, "Too few columns.")
+        found = _FIELD.match(body, at + bool(number))
+        assert found is not None
+        at = found.end()
+        if body[at : at + 1] not in (",", ")"):
+            raise _malformed(text, "Unexpected end of input.")
+        fields.append(_QUOTED_OR_ESCAPED.sub(_unquoted, found[0]) if found[0] else None)
+    if body[at : at + 1] != ")":
+        raise _malformed(text, "Too many columns.")
+    if body[at + 1 :].strip(_SPACES):
+        raise _malformed(text, "Junk after right parenthesis.")
+    return fields
+
+
+def _unquoted(found: re.Match[str]) -> str:
+    return found[2] or _ESCAPED.sub(r"\1", found[1])
+
+
+def _malformed(text: str, detail: str) -> DataError:
+    message = f'malformed record literal: "{shortened(text)}"'
+    return DataError(message, sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION, detail=detail)

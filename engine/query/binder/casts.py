@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.binder import catalog_functions, domain_casts, records, structures
+from exdbsql.engine.query.binder import catalog_functions, domain_casts, records, row_types, structures
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
 from exdbsql.engine.query.functions.relative_dates import is_relative_constant
 from exdbsql.engine.query.ir.expressions import Const, Expr
@@ -16,8 +16,9 @@ from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.pseudo_types import VOID
 from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, RECORD, SqlType, array_of
-from exdbsql.schema.types.type_names import parse_declared_type
+from exdbsql.schema.types.type_names import is_built_in, parse_declared_type
 from exdbsql.schema.values.array import Array
 
 if TYPE_CHECKING:
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
 
 _BUILT_IN: Final[dict[str, SqlType]] = {}
 """A cache of the built-in types, by spelling."""
+_UNRESERVED: Final = {"record": RECORD, "void": VOID}
 
 
 def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
@@ -51,17 +53,21 @@ def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
 
 
 def _to_records(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) -> Expr:
-    """A cast to ``record`` keeps the fields. One to an array of a table's rows converts the elements of ARRAY[...]."""
+    """A cast to ``record`` keeps the fields. One to an array of a composite type converts the elements of ARRAY[...]."""
     operand, element = node.operand, target.element
-    if isinstance(operand, syntax.Array) and element is not None and (element.attributes or not operand.elements):
-        items = [records.cast(binder, replace(node, operand=item), element) for item in operand.elements]
+    if isinstance(operand, syntax.Array) and element is not None and (element.is_composite or not operand.elements):
+        items = [
+            _to_records(binder, replace(node, operand=item), target)
+            if isinstance(item, syntax.Array)
+            else records.cast(binder, replace(node, operand=item), element)
+            for item in operand.elements
+        ]
         return structures.array_of_elements(binder, node, items) if items else Const(target, False, Array())
     value = binder.bind(operand)
-    if value.type is None or value.type.name != target.name:
-        return operators.cast(binder.context, node, value, target)
-    if (element or target).attributes is not None and value.type != target:
-        raise binder.context.unsupported(node, "a cast between arrays of different row types")
-    return value
+    is_kept = value.type is not None and value.type.is_array == target.is_array and not (element or target).is_composite
+    if is_kept and (value.known_type.element or value.known_type).is_record:
+        return value
+    return operators.cast(binder.context, node, value, target)
 
 
 @overridable
@@ -102,17 +108,20 @@ def declared_type(context: StatementContext, node: syntax.TypeName) -> SqlType:
     if name.upper() in TYPE_ALIASES:
         return TYPE_ALIASES[name.upper()]
     first = node.parts[0]
-    if first in other_dialects.TYPES and first not in context.names.types and "precision" not in text.lower():
+    if (
+        first in other_dialects.TYPES
+        and context.names.type((first,)) not in context.dictionary.types
+        and "precision" not in text.lower()
+    ):
         text = other_dialects.TYPES[first] + text.lower().partition(first)[2].lstrip('"')
     try:
         found = parse_declared_type(text, context.names.types)
     except DatabaseError as error:
-        if error.sqlstate == sqlstate.UNDEFINED_OBJECT:
-            row = RECORD if name.removesuffix("[]") == "record" else records.row_type(context, node)
-            if row is not None:
-                return array_of(row) if node.is_array else row
+        if error.sqlstate == sqlstate.UNDEFINED_OBJECT and name.removesuffix("[]") in _UNRESERVED:
+            made = _UNRESERVED[name.removesuffix("[]")]
+            return array_of(made) if node.is_array else made
         error.position = error.statement = None
         context.located(error, node)
-    if len(_BUILT_IN) < 256 and not context.dictionary.types:
+    if len(_BUILT_IN) < 256 and len(node.parts) == 1 and is_built_in(first):
         _BUILT_IN[text] = found
-    return found
+    return row_types.completed(context.dictionary, found)

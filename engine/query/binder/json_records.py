@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.binder import records
+from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.engine.query.functions.signatures import Function, Resolved
 from exdbsql.engine.query.ir.expressions import Call, Expr, null
 from exdbsql.engine.query.library.record_values import populate_record, populate_recordset
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
+from exdbsql.schema.model.row_types import row_type
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import JSON, JSONB
-from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -28,7 +28,7 @@ def _populate(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         raise context.error(node.args[0], message, sqlstate.DATATYPE_MISMATCH, "pass NULL::table")
     args = base, operators.cast(context, node, binder.bind(node.args[1]), JSON if name.startswith("json_") else JSONB)
     is_set = name.endswith("set")
-    names = ("populate", populate_recordset if is_set else populate_record), ("shape", Shape(base.type.attributes))
+    names = ("populate", populate_recordset if is_set else populate_record), ("shape", shape_of(base.type))
     call = Call(base.type, not is_set, name, "populate(shape, {0}, {1})", args, strict=False, names=names)
     if not is_set:
         return call
@@ -40,9 +40,9 @@ def _base(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
     """``NULL::table`` with a plain name gives only the columns here, and is not bound as a row."""
     if isinstance(node, syntax.Cast) and isinstance(node.operand, syntax.Null) and not node.type.is_array:
         is_plain = binder.clause == "functions in FROM" and node.type.parts == (node.type.parts[-1].lower(),)
-        kind = records.row_type(binder.context, node.type) if is_plain else None
-        if kind is not None:
-            return null(kind)
+        table = binder.context.dictionary.tables.get(binder.context.names.relation(node.type.parts))
+        if is_plain and table is not None and not node.type.modifiers:
+            return null(row_type(table))
     return binder.bind(node)
 
 

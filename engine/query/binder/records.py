@@ -1,6 +1,6 @@
-"""Binds row values: constructors, whole rows, their fields, and the row types of tables.
+"""Binds row values: constructors, whole rows, their fields, and casts to composite types.
 
-A row value has the type ``record``. The type lists the fields where they are known, which field selection requires.
+A row value has a composite type or the type ``record``. The latter lists the fields where they are known, which field selection requires.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder import whole_rows
+from exdbsql.engine.query.functions.conversions import record_call
 from exdbsql.engine.query.ir.expressions import Call, Case, Expr, IsNull, null
 from exdbsql.engine.query.library.record_values import has_no_nulls, has_only_nulls
 from exdbsql.engine.query.semantics import operators
@@ -17,10 +18,11 @@ from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.scope import Source, Visible
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
+from exdbsql.schema.model.row_types import row_type
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import NUMBERED_ELEMENT
+from exdbsql.schema.types.composite_types import Composite, wrong_field_count
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType, record_of
-from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -32,9 +34,7 @@ def of_fields(context: StatementContext, fields: Sequence[Expr], names: Sequence
     """A row of bound fields. Their default names are f1, f2 and so on."""
     args = tuple(operators.resolved(context, None, field, TEXT) if field.type is None else field for field in fields)
     attributes = tuple((f"f{i + 1}" if names is None else names[i], arg.known_type) for i, arg in enumerate(args))
-    template = f"make_record({', '.join(f'{{{i}}}' for i in range(len(args)))})"
-    maker = (("make_record", Shape(attributes)),)
-    return Call(record_of(attributes), False, "record", template, args, strict=False, names=maker)
+    return record_call(record_of(attributes), args)
 
 
 def only_if(condition: Expr | None, record: Expr) -> Expr:
@@ -58,8 +58,11 @@ def constructor_fields(binder: ExpressionBinder, node: syntax.Row) -> list[Expr]
 
 def whole_row(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Expr:
     """The current row of a relation. It is NULL if an outer join found none."""
-    names = source.names if source.table is None else source.table.column_names  # An alias does not change the type.
-    record = of_fields(binder.context, whole_rows.columns(source), names)
+    context, fields = binder.context, whole_rows.columns(source)
+    if source.table is not None:  # An alias does not change the type.
+        record = record_call(row_type(source.table), fields)
+    else:
+        record = of_fields(context, fields, source.names)
     return only_if(whole_rows.is_present(binder, node, source), record)
 
 
@@ -133,25 +136,16 @@ def is_null(record: Expr, negated: bool) -> Expr:
     return Call(BOOLEAN, False, label, "test({0})", (record,), strict=False, names=names)
 
 
-# the row types of tables
-
-
-def row_type(context: StatementContext, node: syntax.TypeName) -> SqlType | None:
-    """The type of the rows of the table that a type name refers to, or of an array of them."""
-    table = None if node.modifiers else context.dictionary.tables.get(context.names.relation(node.parts))
-    return None if table is None else record_of(zip(table.column_names, table.column_types, strict=True))
-
-
 def cast(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) -> Expr:
-    """A cast to a `row_type`, which converts each field."""
-    context, attributes = binder.context, target.attributes or ()
+    """A cast to a composite type, which converts each field."""
+    context = binder.context
+    assert isinstance(target, Composite)
 
     def converted(fields: Sequence[Expr]) -> Expr:
-        if len(fields) != len(attributes):
-            message = f"cannot cast type record to {node.type.text}: the number of columns differs"
-            raise context.error(node, message, sqlstate.CANNOT_COERCE)
-        values = [operators.cast(context, node, expr, kind) for expr, (_, kind) in zip(fields, attributes, strict=True)]
-        return of_fields(context, values, [name for name, _ in attributes])
+        if len(fields) != len(target.members):
+            context.located(wrong_field_count(target, len(fields)), node)
+        pairs = zip(fields, target.shape.types, strict=True)
+        return record_call(target, [operators.cast(context, node, expr, kind) for expr, kind in pairs])
 
     def of_record(record: Expr) -> Expr:
         fields = [expr for _, expr in _fields(context, node, record)]
@@ -160,5 +154,6 @@ def cast(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) -> Expr:
     if isinstance(node.operand, syntax.Row):
         return converted(constructor_fields(binder, node.operand))
     value = binder.bind(node.operand)
-    is_record = value.type is not None and value.type.is_record
-    return evaluated_once(value, of_record) if is_record else operators.cast(context, node, value, target)
+    if value.type is None or value.type.attributes is None or value.type == target:
+        return operators.cast(context, node, value, target)
+    return evaluated_once(value, of_record)

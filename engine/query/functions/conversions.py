@@ -6,7 +6,7 @@ text, and dates become timestamps. The registry says which other conversions nee
 away from zero, round floats half to even, and truncate text to the length of a varchar(n).
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext
@@ -15,6 +15,7 @@ from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BPCHAR,
@@ -28,6 +29,7 @@ from exdbsql.schema.types.sql_types import (
     array_of,
 )
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.record import Shape
 
 _RANK: Final = {t.name: float(rank) for rank, t in enumerate(NUMBER_LADDER)}
 _RANK[OID.name] = _RANK[BIGINT.name] + 0.5
@@ -72,6 +74,10 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
 
 def _common_record(left: SqlType, right: SqlType) -> SqlType:
     """Rows are not converted. The fields of the first type are valid for both if their types agree."""
+    if left.is_composite and right.is_composite:
+        raise TypeError(f"{left} and {right}")
+    if left.is_composite or right.is_composite:
+        return RECORD
     first, second = ([kind.name for _, kind in t.attributes or ()] for t in (left, right))
     return left if first == second and (left.attributes is None) == (right.attributes is None) else RECORD
 
@@ -84,6 +90,8 @@ def comparison_types(left: SqlType, right: SqlType) -> tuple[SqlType, SqlType]:
     """
     if not (left.has_order and right.has_order):
         raise TypeError(f"{left} and {right}")
+    if (left.element or left).is_record and (right.element or right).is_record and left.is_array == right.is_array:
+        return left, right
     if left.is_numeric and right.is_numeric:
         if left.is_float == right.is_float:
             return left, right
@@ -113,6 +121,8 @@ def can_convert_implicitly(source: SqlType, target: SqlType) -> bool:
     """Whether a value converts without being told to."""
     if source.name == target.name or (source.is_text and target.is_text):
         return True
+    if source.is_record and target.is_record:
+        return _can_convert_row(source, target)
     if source.element is not None and target.element is not None:
         return can_convert_implicitly(source.element, target.element)
     cast = REGISTRY.casts.get((source.name, target.name))
@@ -120,6 +130,15 @@ def can_convert_implicitly(source: SqlType, target: SqlType) -> bool:
         return True
     base = source.represented_as
     return base is not source and can_convert_implicitly(base, target)
+
+
+def _can_convert_row(source: SqlType, target: SqlType) -> bool:
+    """Any row is a record. A record converts to a composite type field by field; text may be an untyped literal."""
+    if not target.is_composite or source.attributes is None:
+        return True
+    given, wanted = shape_of(source).types, shape_of(target).types
+    fits = (a.is_text or can_assign(a, b) for a, b in zip(given, wanted, strict=True))
+    return not source.is_composite and len(given) == len(wanted) and all(fits)
 
 
 def can_assign(source: SqlType, target: SqlType) -> bool:
@@ -147,6 +166,12 @@ def convert(expr: Expr, target: SqlType) -> Expr:
         expr, source = convert(expr, TEXT), TEXT
     if source.name == target.name or (source.is_text and target.is_text and target != NAME):
         return expr
+    if source.is_record and target.is_record:
+        if not target.is_composite:
+            return expr
+        if isinstance(expr, Call) and expr.name == "record" and _can_convert_row(source, target):
+            fields = zip(expr.args, shape_of(target).types, strict=True)
+            return record_call(target, [apply_modifiers(convert(arg, t), t, explicit=False) for arg, t in fields])
     if relative := relative_date(expr, target):
         return relative
     template, checked, names = _conversion(source, target)
@@ -160,6 +185,8 @@ def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tupl
     """Template, whether the result must be checked for its range, and names."""
     if (cast := _find_cast(source, target)) is not None:
         return cast.template, cast.checked, cast.names
+    if source.is_record and target.is_record and _can_convert_row(source, target):
+        return ("to_row({0})", False, (("to_row", target.coerce),)) if target.is_composite else ("{0}", False, ())
     if target.is_text:
         template, names = _to_text(source)
         return template, False, names
@@ -178,6 +205,17 @@ def _array_conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tupl
         name = f"coerce_{_identifier(target.unconstrained)}"
         code, names = f"{name}({code})", (*names, (name, target.unconstrained.coerce))
     return f"map_array({{0}}, lambda e: {code})", False, (*names, ("map_array", map_array))
+
+
+def shape_of(t: SqlType) -> Shape:
+    """The shape of the values of a record type whose fields are known."""
+    return t.shape if isinstance(t, Composite) else Shape(t.attributes or ())
+
+
+def record_call(t: SqlType, fields: Sequence[Expr]) -> Expr:
+    """A row of type `t`, from fields that have its types."""
+    template = f"make_record({', '.join(f'{{{i}}}' for i in range(len(fields)))})"
+    return Call(t, False, "record", template, tuple(fields), strict=False, names=(("make_record", shape_of(t)),))
 
 
 def is_padded(t: SqlType) -> bool:

@@ -1,0 +1,43 @@
+"""Resolves the types that only the binder can complete: the row types of views, and the types of routines."""
+
+from exdbsql.engine.query.ir.plan import output_columns
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.outputs import settle
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.row_types import relation_of, row_type_name
+from exdbsql.schema.model.search_path import STORED_PATH, Names, note_names
+from exdbsql.schema.model.table import View
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
+from exdbsql.schema.types.pseudo_types import parse_routine_type
+from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of
+
+
+def routine_type(dictionary: Dictionary, text: str) -> SqlType:
+    """The type for the canonical text in a routine's definition. A domain is not replaced by its base type."""
+    return completed(dictionary, parse_routine_type(text, Names(dictionary, STORED_PATH).types))
+
+
+def completed(dictionary: Dictionary, t: SqlType) -> SqlType:
+    """A parsed type, with its fields if it is the row type of a view or an array of that."""
+    element = t.element or t
+    if not isinstance(element, Composite) or element.source != "view":
+        return t
+    made = view_row_type(dictionary, dictionary.views[relation_of(element.name)])
+    return array_of(made) if t.is_array else made
+
+
+def view_row_type(dictionary: Dictionary, view: View) -> Composite:
+    """The type of a view's rows."""
+    from exdbsql.engine.query.binder.query import QueryBinder  # That module imports the expression binder.
+
+    note_names(view.name)
+    parsed = parse_statement(view.query)
+    context = StatementContext.of(parsed, dictionary, ())
+    context.only_checks = True
+    assert isinstance(parsed.tree, syntax.Query)
+    columns = output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None)))
+    names = [*view.columns, *(column.name for column in columns[len(view.columns) :])]
+    members = (Attribute(name, column.type or TEXT) for name, column in zip(names, columns, strict=True))
+    return composite_type(row_type_name(view.name), members, "view")

@@ -1,0 +1,51 @@
+"""The row types of tables and views. They are derived from the definitions and are not entries of the dictionary."""
+
+from functools import lru_cache
+from typing import TYPE_CHECKING
+
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, split_name, stored_name
+from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
+from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.type_names import is_built_in
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def row_type_name(relation: str) -> str:
+    """The name of a relation's row type. It has an explicit prefix if it could be taken for a built-in type."""
+    is_ambiguous = SEPARATOR not in relation and (
+        relation in TYPES.by_name or is_built_in(relation) or relation.endswith("[]")
+    )
+    return SEPARATOR.join(("", "", PUBLIC_SCHEMA, relation)) if is_ambiguous else relation
+
+
+def relation_of(type_name: str) -> str:
+    """The inverse of `row_type_name`."""
+    return stored_name(*split_name(type_name))
+
+
+def row_type(table: Table) -> Composite:
+    """The type of a table's rows. ``row_type(table).shape(*row)`` makes a value."""
+    return _row_type(table.name, table.columns)
+
+
+@lru_cache(maxsize=1024)
+def _row_type(name: str, columns: tuple[Column, ...]) -> Composite:
+    members = (Attribute(one.name, one.type, one.domain, one.collation) for one in columns)
+    return composite_type(row_type_name(name), members, "table")
+
+
+def find_type(dictionary: "Dictionary", name: str) -> SqlType | None:
+    """The user-defined type or row type with a stored name.
+
+    The row type of a view has no fields here, because only the binder knows them.
+    """
+    if (made := dictionary.types.get(name)) is not None:
+        return made
+    relation = relation_of(name)
+    if (table := dictionary.tables.get(relation)) is not None:
+        return row_type(table)
+    return composite_type(row_type_name(relation), (), "view") if relation in dictionary.views else None

@@ -1,0 +1,61 @@
+"""The types that only routines declare, and the canonical text of a routine's types.
+
+Their names are not reserved: a user-defined type or a table of the same name takes precedence.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.sql_types import RECORD, SqlType
+from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.type_names import read_declared_type
+
+VOID: Final = SqlType("void")
+"""Its only value is the empty string."""
+TRIGGER: Final = SqlType("trigger")
+EVENT_TRIGGER: Final = SqlType("event_trigger")
+REFCURSOR: Final = SqlType("refcursor")
+"""The name of a cursor, as a string. It is an ordinary type."""
+POLYMORPHIC: Final = {
+    name: SqlType(name)
+    for name in (
+        *("anyelement", "anyarray", "anynonarray", "anyenum"),
+        *("anycompatible", "anycompatiblearray", "anycompatiblenonarray"),
+    )
+}
+_PSEUDO_TYPES: Final = POLYMORPHIC | {
+    t.name: t for t in (VOID, TRIGGER, EVENT_TRIGGER, RECORD, SqlType("cstring"), SqlType("internal"))
+}
+
+
+def is_polymorphic(t: SqlType) -> bool:
+    """Whether a type stands for the type of an argument."""
+    return POLYMORPHIC.get(t.name) == t
+
+
+def is_pseudo(t: SqlType) -> bool:
+    """Whether no column can have this type."""
+    element = t.element or t
+    is_own = element.is_enum or element.is_composite or isinstance(element, Domain)
+    return not is_own and TYPES.by_name[element.name].is_pseudo
+
+
+def read_routine_type(reader: TokenReader) -> SqlType:
+    """Like `read_declared_type`, but the name may also be that of a pseudo-type. Modifiers are kept."""
+    return read_declared_type(reader, _PSEUDO_TYPES)
+
+
+def parse_routine_type(text: str, types: Mapping[str, SqlType]) -> SqlType:
+    """The inverse of `routine_type_text`. `types` is `Names.types`. A domain is not replaced by its base type."""
+    reader = TokenReader(text, tokenize(text), types=types)
+    found = read_routine_type(reader)
+    reader.expect_end()
+    return found.unconstrained
+
+
+def routine_type_text(t: SqlType) -> str:
+    """The canonical text of a type in a routine's definition: with stored names and without modifiers."""
+    return str(t.unconstrained)
