@@ -24,6 +24,7 @@ from exdbsql.schema.changes.alter_rules import (
 )
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.table_changes import release_sequences, sequence_users, with_own_sequence
+from exdbsql.schema.changes.trigger_changes import set_firing
 from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.changes.view_dependencies import (
     RelationChange,
@@ -46,6 +47,7 @@ from exdbsql.schema.model.ddl_actions import (
     RenameConstraint,
     RenameTable,
     SetDefault,
+    SetFiring,
     SetIdentity,
     SetNotNull,
     SetType,
@@ -338,6 +340,7 @@ _ACTIONS: dict[type[AlterAction], Callable[..., "Dictionary"]] = {
     RenameConstraint: alter_renames.rename_constraint,
     SetType: _set_types,
     SetDefault: _set_default,
+    SetFiring: set_firing,
     SetNotNull: _set_not_null,
     ValidateConstraint: _validate_constraint,
     AddIdentity: alter_identity.add_identity,

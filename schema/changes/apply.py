@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.index_changes import create_index, drop_indexes
@@ -26,6 +27,7 @@ from exdbsql.schema.changes.ownership import authorize_ddl, set_view_options, wi
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDomain,
@@ -79,6 +81,14 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
     CommentOn: comment_on,
     NoEffect: no_effect,
     **MATERIALIZED_VIEW_CHANGES,
+    ddl.CreateTrigger: trigger_changes.create_trigger,
+    ddl.AlterTrigger: trigger_changes.rename_trigger,
+    ddl.DropTrigger: trigger_changes.drop_trigger,
+    ddl.CommentOnTrigger: trigger_changes.comment_on_trigger,
+    ddl.CreateRoutine: routine_changes.create_routine,
+    ddl.AlterRoutine: routine_changes.alter_routine,
+    ddl.DropRoutine: routine_changes.drop_routines,
+    ddl.CommentOnRoutine: routine_changes.comment_on_routine,
 }
 
 

@@ -15,6 +15,7 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import (
     DATABASE,
     INITIAL_ACCESS,
+    ROUTINE_KINDS,
     VIEW_OPTIONS,
     Access,
     Acl,
@@ -54,6 +55,8 @@ def members_of(dictionary: "Dictionary", schemas: Iterable[str]) -> list[ObjectK
 
 def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement) -> None:
     """Raise 42501 unless the statement's role may execute it. Objects that do not exist are left to the statement."""
+    if isinstance(statement, ddl.RoutineStatement | ddl.TriggerStatement):
+        return  # They check their own privileges.
     access, user = dictionary.access, statement.role
     created = _created(statement)
     for name in created:
@@ -177,7 +180,7 @@ def with_owners(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStat
             lists[key] = access.acl(former)
         else:
             owner = statement.role if table_owner is None or isinstance(statement, ddl.CreateSequence) else table_owner
-            lists[key] = _new_acl(access, key, owner)
+            lists[key] = new_acl(access, key, owner)
         if table_owner not in (None, lists[key].owner):
             raise OperationalError(
                 "sequence must have same owner as table it is linked to",
@@ -203,8 +206,10 @@ def _changed_objects(before: "Dictionary", made: "Dictionary") -> Iterator[tuple
             yield key if name in former else None, key if name in current else None
 
 
-def _new_acl(access: Access, key: ObjectKey, owner: str) -> Acl:
-    scope = DefaultsKey(owner, "table" if key.kind == "view" else key.kind, stored_schema(split_name(key.name)[0], ""))
+def new_acl(access: Access, key: ObjectKey, owner: str) -> Acl:
+    """The owner and the list of a new object, with the default privileges."""
+    kind = "table" if key.kind == "view" else "function" if key.kind in ROUTINE_KINDS else key.kind
+    scope = DefaultsKey(owner, kind, stored_schema(split_name(key.name)[0], ""))
     return Acl(owner, access.default_grants(scope) | access.default_grants(scope._replace(schema=schema_of(key.name))))
 
 

@@ -1,6 +1,6 @@
 """Parses ALTER TABLE. Checks that need the current definition of the table are in `schema.changes`.
 
-Schemas, partitions, triggers, rules, row-level security and inheritance raise an error that names the feature.
+Schemas, partitions, rules, row-level security and inheritance raise an error that names the feature.
 """
 
 from dataclasses import replace
@@ -12,6 +12,7 @@ from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_ta
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, read_table_setting
 from exdbsql.schema.ddl.table import read_column
+from exdbsql.schema.ddl.triggers import read_firing
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
     AddConstraint,
@@ -88,6 +89,8 @@ def _read_action(reader: TokenReader, table: str) -> AlterAction:
         return _read_alter_column(reader, table)
     if reader.accept("validate", "constraint"):
         return ValidateConstraint(reader.name("a constraint name"))
+    if firing := read_firing(reader):
+        return firing
     if setting := read_table_setting(reader):
         return setting
     if token is None:

@@ -1,9 +1,11 @@
-"""Parses COMMENT ON for tables, columns, constraints, indexes, sequences, types and views."""
+"""Parses COMMENT ON for all kinds of objects."""
 
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.names import read_relation_name
+from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
+from exdbsql.schema.ddl.triggers import read_trigger_name
 from exdbsql.schema.ddl.unsupported import unsupported_object
-from exdbsql.schema.model.ddl_statements import CommentOn, NoEffect
+from exdbsql.schema.model.ddl_statements import CommentOn, CommentOnRoutine, CommentOnTrigger, DdlStatement, NoEffect
 from exdbsql.schema.model.table import CommentKey
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -11,7 +13,7 @@ _WHOLE = ("table", "index", "sequence", "type", "view")
 _BUILT_IN = (("schema", "public"), ("extension", "plpgsql"), ("extension", "pg_stat_statements"))
 
 
-def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
+def read_comment(reader: TokenReader) -> DdlStatement:
     """What follows COMMENT."""
     reader.expect("on")
     target = tuple(token.value for token in (reader.peek(), reader.peek(1)) if token is not None)
@@ -19,6 +21,10 @@ def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
         reader.name()
         _read_text(reader)
         return NoEffect("COMMENT")
+    if kind := reader.accept_one_of(*ROUTINE_KINDS):
+        return CommentOnRoutine(read_routine_name(reader, kind.value), _read_text(reader))
+    if reader.accept("trigger"):
+        return CommentOnTrigger(*read_trigger_name(reader), _read_text(reader))
     if whole := reader.accept_one_of(*_WHOLE):
         key = CommentKey(whole.value.upper(), read_relation_name(reader))
     elif reader.accept("domain"):

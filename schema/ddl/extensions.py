@@ -1,10 +1,10 @@
-"""Parses CREATE EXTENSION for the extensions that every database already has."""
+"""Parses CREATE and DROP EXTENSION for the extensions that every database already has."""
 
 from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.tokens import Token, TokenKind
-from exdbsql.schema.ddl.names import read_if_not_exists
+from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists
 from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import NoEffect
@@ -27,3 +27,17 @@ def read_create_extension(reader: TokenReader, start: Token) -> NoEffect:
         if not option.is_word("cascade") and reader.take().kind is TokenKind.SYMBOL:
             raise reader.syntax_error()
     return NoEffect("CREATE EXTENSION")
+
+
+def read_drop_extension(reader: TokenReader) -> NoEffect:
+    """What follows DROP EXTENSION. Only built-in extensions exist, and they stay."""
+    if_exists = read_if_exists(reader)
+    names = [reader.name("an extension")]
+    while reader.accept_symbol(","):
+        names.append(reader.name("an extension"))
+    reader.accept_one_of("cascade", "restrict")
+    for name in () if if_exists else names:
+        if name in _BUILT_IN:
+            raise reader.not_supported(f"dropping the extension {name}")
+        raise ProgrammingError(f'extension "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+    return NoEffect("DROP EXTENSION")

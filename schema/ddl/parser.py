@@ -21,15 +21,17 @@ from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
 from exdbsql.schema.ddl.domains import read_alter_domain, read_create_domain
-from exdbsql.schema.ddl.extensions import read_create_extension
+from exdbsql.schema.ddl.extensions import read_create_extension, read_drop_extension
 from exdbsql.schema.ddl.indexes import read_create_index
 from exdbsql.schema.ddl.materialized_views import read_materialized_view_statement
 from exdbsql.schema.ddl.member_names import with_member_names
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_namespace_statement
+from exdbsql.schema.ddl.routines import read_routine_statement
 from exdbsql.schema.ddl.sequences import read_sequence_name, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, accept_parameter_change, accept_tablespace
 from exdbsql.schema.ddl.table import read_create_table
+from exdbsql.schema.ddl.triggers import read_trigger_statement
 from exdbsql.schema.ddl.types import read_alter_type, read_create_type
 from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.ddl.views import read_create_view, read_view_options
@@ -149,7 +151,7 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
     start = reader.peek()
     if start is None or not start.is_word(*(word.lower() for word in _DDL_WORDS)):
         raise _not_ddl(reader)
-    if (found := read_namespace_statement(reader)) is not None:
+    if found := read_routine_statement(reader) or read_trigger_statement(reader) or read_namespace_statement(reader):
         return found
     if (found := read_materialized_view_statement(reader)) is not None:
         return with_member_names(found)
@@ -247,6 +249,8 @@ def _read_comment(reader: TokenReader, start: Token) -> DdlStatement:
 
 
 def _read_drop(reader: TokenReader, start: Token) -> DdlStatement | None:
+    if reader.accept("extension"):
+        return read_drop_extension(reader)
     if reader.accept("table"):
         names, if_exists, cascade = _read_dropped(reader)
         return DropTable(names, if_exists, cascade)

@@ -4,96 +4,17 @@ A statement on the schema public of the default database keeps its text.
 """
 
 from collections.abc import Sequence
-from typing import Final
 
 from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, quote_name
 from exdbsql.schema.base.statements import split_tokens
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name, stored_schema
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.ddl.parser import read_ddl
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.model.ddl_statements import DdlStatement
-from exdbsql.schema.model.references import Reference, expression_references, query_references, replaced
-from exdbsql.schema.model.search_path import STORED_PATH, Names, missing_schema
-from exdbsql.schema.sqlstate import DUPLICATE_DATABASE, INVALID_TABLE_DEFINITION, UNDEFINED_OBJECT
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.model.references import expression_references, query_references, replaced
+from exdbsql.schema.model.search_path import Names
 
-_KINDS: Final = ("table", "view", "sequence", "index", "type", "domain", "schema", "database", "column", "constraint")
-
-
-class ResolvingReader(TokenReader):
-    """A reader that resolves names with a search path."""
-
-    def __init__(self, text: str, tokens: Sequence[Token], names: Names) -> None:
-        super().__init__(text, tokens, end=tokens[-1].end, types=names.types)
-        self._names = names
-        words = [token.value for token in tokens[:8] if token.kind is TokenKind.WORD]
-        self.kind = next((word for word in words if word in _KINDS), "")
-        self._names_types = self.kind in ("type", "domain") and not tokens[0].is_word("grant", "revoke")
-        self._is_lenient = "exists" in words
-        self._creates = tokens[0].is_word("create") and self.kind != "index"
-        self._is_temporary = bool(self.kind) and not {"temp", "temporary"}.isdisjoint(words[: words.index(self.kind)])
-        self._created: dict[tuple[str, ...], str] = {}
-
-    def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
-        """The stored name of a relation or type."""
-        with self.at(start):
-            if self._creates and not self._created:
-                self._created[parts] = self._new(parts)
-            if parts[:-1] == (TEMPORARY_SCHEMA,):
-                return super().object_name(parts, start, end)
-            if len(parts) == 2 and not self._is_lenient and not self._names.has_schema(parts[0]):
-                raise missing_schema(parts[0])
-            resolve = self._names.type if self._names_types else self._names.relation
-            stored = self._created.get(parts) or resolve(parts)
-        self.note_name(stored, parts, start, end)
-        return stored
-
-    def _new(self, parts: tuple[str, ...]) -> str:
-        if not self._is_temporary:
-            return self._names.new(parts)
-        if parts[:-1] not in ((), (TEMPORARY_SCHEMA,), ("public",)) or bare_name(parts[-1]) != parts[-1]:
-            message = "cannot create temporary relation in non-temporary schema"
-            raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
-        return parts[-1]
-
-    def schema_name(self) -> str:
-        """Consume the name of a schema of the session's database."""
-        start, name = self.offset, super().schema_name()
-        stored = stored_schema(self._names.path.database, bare_name(name))
-        self.note_name(stored, (name,), start, self.previous_end())
-        return stored
-
-    def database_name(self, *, new: bool = False) -> str:
-        """Consume the name of a database. The logged text calls the default database DEFAULT."""
-        start, name = self.offset, self.name("a database name")
-        if name != self._names.path.default_database:
-            return name
-        if new:
-            raise ProgrammingError(f'database "{name}" already exists', sqlstate=DUPLICATE_DATABASE)
-        self.replacements[start, self.previous_end()] = " DEFAULT "
-        return ""
-
-    def resolve(self, reference: Reference) -> None:
-        """Replace a name in an expression or a query."""
-        names, parts = self._names, reference.parts
-        if reference.kind == "qualifier" or (len(parts) > 1 and parts[-2] in (*SYSTEM_SCHEMAS, TEMPORARY_SCHEMA)):
-            return
-        if reference.kind == "string" and names.is_relation(names.relation((".".join(parts),))):
-            parts = (".".join(parts),)  # sequence functions also find a name with dots that lacks its quotes
-            reference = reference._replace(parts=parts)
-        with self.at(reference.start):
-            stored = reference.stored(names)
-            is_catalog = reference.kind == "relation" and len(parts) == 1 and parts[0].startswith("pg_")
-            if is_catalog and not names.is_relation(stored):
-                self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[0])}"
-                return
-            if reference.kind == "type" and stored not in names.dictionary.types:
-                if reference.stored(Names(names.dictionary, STORED_PATH)) in names.dictionary.types:
-                    raise ProgrammingError(f'type "{parts[-1]}" does not exist', sqlstate=UNDEFINED_OBJECT)
-                return
-        if stored != parts[-1] or len(parts) > 2:
-            self.replacements[reference.start, reference.end] = reference.spelled(quote_name(stored))
+__all__ = ["ResolvingReader", "resolved_ddl"]
 
 
 def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:

@@ -7,18 +7,19 @@ from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.token_reader import TokenReader
 
-_SUPPORTED: Final = ("table", "index", "view", "sequence", "type", "temporary", "schema", "database")
+_SUPPORTED: Final = (
+    *("table", "index", "view", "sequence", "type", "temporary", "schema", "database"),
+    *("function", "procedure", "aggregate", "trigger"),
+)
 _HINTS: Final = {
     "recursive view": "Use CREATE VIEW name AS WITH RECURSIVE ...",
-    "function": "An embedded connection can register a Python function with create_function().",
-    "aggregate": "An embedded connection can register a Python aggregate with create_aggregate().",
     "extension": "Extensions cannot be loaded. gen_random_uuid() is built in.",
 }
 _OTHERS: Final = (
-    "access method", "constraint trigger", "default privileges", "event trigger", "foreign data wrapper",
+    "access method", "default privileges", "event trigger", "foreign data wrapper",
     "foreign table", "large object", "operator class", "operator family", "text search configuration",
     "text search dictionary", "text search parser", "text search template", "user mapping", "role", "rule", "server",
-    "tablespace", "trigger",
+    "tablespace",
 )  # fmt: skip
 
 

@@ -18,6 +18,10 @@ SUPERUSER: Final = "exdb"
 PUBLIC: Final = "public"
 """The grantee that stands for every role. No role can have this name."""
 
+ROUTINE_KINDS: Final = ("function", "procedure", "aggregate")
+SIGNATURE_SEPARATOR: Final = "\x00"
+"""In the key of a routine, stands between its stored name and its signature. No name contains it."""
+
 _TABLE: Final = ("INSERT", "SELECT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER")
 PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "table": _TABLE,
@@ -26,8 +30,13 @@ PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "type": ("USAGE",),
     "schema": ("USAGE", "CREATE"),
     "database": ("CREATE", "TEMPORARY", "CONNECT"),
+    **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),
 }
-_PUBLIC_PRIVILEGES: Final = {"type": ("USAGE",), "schema": ("USAGE",), "database": ("TEMPORARY", "CONNECT")}
+_PUBLIC_PRIVILEGES: Final = {
+    **dict.fromkeys(("type", "schema"), ("USAGE",)),
+    "database": ("TEMPORARY", "CONNECT"),
+    **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),
+}
 VIEW_OPTIONS: Final = ("security_barrier", "security_invoker")
 ATTRIBUTES: Final = ("superuser", "inherit", "createrole", "createdb", "login", "replication", "bypassrls")
 
@@ -39,7 +48,12 @@ class ObjectKey(NamedTuple):
     name: str
 
     def __str__(self) -> str:
-        return f"{self.kind} {self.name}".rstrip()
+        return f"{self.kind} {self.stored_name}".rstrip()
+
+    @property
+    def stored_name(self) -> str:
+        """The name, without the signature of a routine."""
+        return self.name.partition(SIGNATURE_SEPARATOR)[0]
 
 
 SCHEMA: Final = ObjectKey("schema", "public")

@@ -5,6 +5,7 @@ from typing import TypeAlias
 
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, UniqueKey
+from exdbsql.schema.model.triggers import Firing
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -165,8 +166,18 @@ class StorageSetting:
     index: str | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class SetFiring:
+    """``ENABLE TRIGGER`` or ``DISABLE TRIGGER``. `name` is None for USER and ALL. ALL includes foreign keys."""
+
+    firing: Firing
+    name: str | None = None
+    includes_keys: bool = False
+
+
 AlterAction: TypeAlias = (
-    AddColumn
+    SetFiring
+    | AddColumn
     | DropColumn
     | AddConstraint
     | UseIndex

@@ -6,14 +6,16 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
-from typing import TypeAlias
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple, TypeAlias
 
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.access_actions import AccessAction
 from exdbsql.schema.model.ddl_actions import AlterAction
+from exdbsql.schema.model.routines import Routine, RoutineName
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, View
+from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -345,6 +347,97 @@ class DropDatabase(Statement):
     force: bool = False
 
 
+class SettingChange(NamedTuple):
+    """SET or RESET for a routine. None stands for all settings, or for no value. The session resolves FROM CURRENT."""
+
+    name: str | None
+    value: str | None = None
+    from_current: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CreateRoutine(Statement):
+    """``CREATE FUNCTION``, ``PROCEDURE`` or ``AGGREGATE``. The result of `routine` is "" if none was declared.
+
+    `body_start` is the offset of a body that is a string.
+    """
+
+    routine: Routine
+    or_replace: bool = False
+    settings: tuple[SettingChange, ...] = ()
+    body_start: int = field(default=0, compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class AlterRoutine(Statement):
+    """``ALTER FUNCTION`` and its siblings. `options` are fields of `Routine`."""
+
+    target: RoutineName
+    options: Mapping[str, Any] = field(default_factory=dict)
+    settings: tuple[SettingChange, ...] = ()
+    new_name: str | None = None
+    schema: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DropRoutine(Statement):
+    """``DROP FUNCTION`` and its siblings."""
+
+    names: tuple[RoutineName, ...]
+    if_exists: bool = False
+    cascade: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CommentOnRoutine(Statement):
+    """``COMMENT ON FUNCTION`` and its siblings."""
+
+    target: RoutineName
+    text: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class CreateTrigger(Statement):
+    """``CREATE TRIGGER``."""
+
+    trigger: Trigger
+    or_replace: bool = False
+
+    @property
+    def relation(self) -> str:
+        """The table or view."""
+        return self.trigger.relation
+
+
+@dataclass(frozen=True, slots=True)
+class AlterTrigger(Statement):
+    """``ALTER TRIGGER ... RENAME TO``."""
+
+    name: str
+    relation: str
+    new_name: str
+
+
+@dataclass(frozen=True, slots=True)
+class DropTrigger(Statement):
+    """``DROP TRIGGER``."""
+
+    name: str
+    relation: str
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CommentOnTrigger(Statement):
+    """``COMMENT ON TRIGGER``."""
+
+    name: str
+    relation: str
+    text: str | None
+
+
+RoutineStatement: TypeAlias = CreateRoutine | AlterRoutine | DropRoutine | CommentOnRoutine
+TriggerStatement: TypeAlias = CreateTrigger | AlterTrigger | DropTrigger | CommentOnTrigger
 Drop: TypeAlias = DropTable | DropIndex | DropSequence | DropView
 NamespaceStatement: TypeAlias = (
     CreateSchema | AlterSchema | DropSchema | SetSchema | CreateDatabase | AlterDatabase | DropDatabase
@@ -371,6 +464,8 @@ DdlStatement: TypeAlias = (
     | NoEffect
     | AccessChange
     | NamespaceStatement
+    | RoutineStatement
+    | TriggerStatement
 )
 
 
@@ -382,5 +477,11 @@ def command_tag(stmt: DdlStatement) -> str:
         return "CREATE TABLE"
     if isinstance(stmt, SetSchema):
         return f"ALTER {stmt.kind.upper()}"
+    if isinstance(stmt, CreateRoutine):
+        return f"CREATE {stmt.routine.kind.upper()}"
+    if isinstance(stmt, AlterRoutine):
+        return f"ALTER {stmt.target.kind.upper()}"
+    if isinstance(stmt, DropRoutine):
+        return f"DROP {stmt.names[0].kind.upper()}"
     words = " ".join(re.findall("[A-Z][a-z]+", type(stmt).__name__)).upper()
-    return "COMMENT" if isinstance(stmt, CommentOn) else words
+    return "COMMENT" if words.startswith("COMMENT") else words

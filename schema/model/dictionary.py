@@ -30,6 +30,7 @@ from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differenc
 from exdbsql.schema.model.lookups import Lookup, Term
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of
 from exdbsql.schema.model.relation_names import RelationNames
+from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.script import dictionary_sql
 from exdbsql.schema.model.table import (
@@ -79,6 +80,7 @@ __all__ = [
 
 
 _MAPS: Final = ("tables", "indexes", "types", "sequences", "views", "comments", "databases")
+_CODE: Final = ("routines", "triggers")
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,7 +125,7 @@ class Dictionary:
     _preview: "tuple[DdlStatement, Dictionary] | None" = field(default=None, init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
-        for part in _MAPS:
+        for part in (*_MAPS, *_CODE):
             if type(entries := getattr(self, part)) is not PersistentMap:
                 object.__setattr__(self, part, persistent(entries))
 
@@ -330,7 +332,9 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     databases = {name: {} if for_client else dict(values) for name, values in sorted(dictionary.databases.items())}
     terms = {} if for_client else dictionary.references.terms
     references = [[*entry, list(map(list, named))] for entry, named in sorted(terms.items())]
+    code = {part: sorted(getattr(dictionary, part).items()) for part in _CODE}
     return {
+        **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
         **({"references": references} if references else {}),
         **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
         **({"databases": databases} if databases != {"": {}} else {}),
@@ -354,7 +358,11 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
         indexes = [index_from_wire(index) for index in packed["indexes"]]
         sequences = [sequence_from_wire(one) for one in packed["sequences"]]
         views = [view_from_wire(view) for view in packed["views"]]
+        routines = map(routines_from_wire, packed.get("routines", ()))
+        triggers = map(triggers_from_wire, packed.get("triggers", ()))
         made = Dictionary(
+            routines=PersistentMap({group[0].name: group for group in routines}),
+            triggers=PersistentMap({group[0].relation: group for group in triggers}),
             tables=PersistentMap({table.name: table for table in tables}),
             indexes=PersistentMap({index.name: index for index in indexes}),
             version=int(packed["version"]),
@@ -368,12 +376,12 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
             databases=PersistentMap((name, dict(of)) for name, of in dict(packed.get("databases", {"": {}})).items()),
         )
         return _with_references(made, packed["references"]) if "references" in packed else made
-    except (KeyError, TypeError, ValueError, ProgrammingError) as problem:
+    except (KeyError, IndexError, TypeError, ValueError, ProgrammingError) as problem:
         raise ProtocolError(f"malformed dictionary data: {problem}") from problem
 
 
 def _with_references(dictionary: Dictionary, packed: Any) -> Dictionary:
     """The dictionary with its stored references, so that no node has to parse its definitions to apply a delta."""
-    parts = ("types", "tables", "indexes", "views")
+    parts = ("types", "tables", "indexes", "views", *_CODE)
     references: dict[Entry, tuple[Term, ...]] = {(part, key): () for part in parts for key in getattr(dictionary, part)}
     return dictionary.indexed(references | {(part, key): tuple(map(tuple, terms)) for part, key, terms in packed})

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from exdbsql.schema.model import wire
 from exdbsql.schema.model.access import Acl, DefaultsKey, Grant, ObjectKey, role_from_wire, role_to_wire
+from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.table import CommentKey
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -31,6 +32,8 @@ _TO_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "sequences": wire.sequence_to_wire,
     "views": wire.view_to_wire,
     "comments": str,
+    "routines": definitions_to_wire,
+    "triggers": definitions_to_wire,
     "roles": role_to_wire,
     "objects": lambda acl: [acl.owner, sorted(map(list, acl.grants))],
     "defaults": lambda grants: sorted(map(list, grants)),
@@ -44,6 +47,8 @@ _FROM_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "sequences": wire.sequence_from_wire,
     "views": wire.view_from_wire,
     "comments": str,
+    "routines": routines_from_wire,
+    "triggers": triggers_from_wire,
     "roles": role_from_wire,
     "objects": lambda packed: Acl(packed[0], _grants(packed[1])),
     "defaults": _grants,

@@ -76,6 +76,21 @@ def generated_expression(
     return made
 
 
+def trigger_condition(text: str) -> str:
+    """The canonical text of the WHEN condition of a trigger."""
+    root = _parse(text)
+    if any(isinstance(node, nodes.Query) for node in walk(root)):
+        raise NotSupportedError("cannot use subquery in trigger WHEN condition", position=0, statement=text)
+    _refuse(root, text, "trigger WHEN conditions")
+    return canonical_text(text, "")
+
+
+def row_references(condition: str) -> list[tuple[str, str | None, nodes.ColumnRef | nodes.Star]]:
+    """The row, the column (None for the whole row) and the node of each reference in a trigger's condition."""
+    found = (node for node in walk(_parse(condition)) if isinstance(node, (nodes.ColumnRef, nodes.Star)))
+    return [(node.parts[0], node.parts[1] if len(node.parts) > 1 else None, node) for node in found if node.parts]
+
+
 @text_cache(1024)
 def referenced_columns(expression: str) -> tuple[str, ...]:
     """The columns that a canonical expression refers to, each once, in order of appearance."""

@@ -17,7 +17,10 @@ Part = PersistentMap[Any, Any] | frozenset[Any]
 Entry = tuple[str, Any]
 """The name of a part and a key in it."""
 
-DEFINITION_PARTS: Final = ("databases", "schemas", "types", "tables", "indexes", "sequences", "views", "comments")
+DEFINITION_PARTS: Final = (
+    *("databases", "schemas", "types", "tables", "indexes", "sequences", "views", "comments"),
+    *("routines", "triggers"),
+)
 ACCESS_PARTS: Final = ("roles", "objects", "defaults", "view_options")
 PARTS: Final = DEFINITION_PARTS + ACCESS_PARTS
 NO_PARTS: Final[tuple[Part, ...]] = (EMPTY_MAP,) * len(PARTS)
@@ -27,7 +30,18 @@ def parts_of(dictionary: "Dictionary") -> tuple[Part, ...]:
     """The parts in the order of `PARTS`."""
     d, access = dictionary, dictionary.access
     return (
-        *(d.databases, d.schemas, d.types, d.tables, d.indexes, d.sequences, d.views, d.comments),
+        *(
+            d.databases,
+            d.schemas,
+            d.types,
+            d.tables,
+            d.indexes,
+            d.sequences,
+            d.views,
+            d.comments,
+            d.routines,
+            d.triggers,
+        ),
         *(access.roles, access.objects, access.defaults, access.view_options),
     )
 

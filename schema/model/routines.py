@@ -1,7 +1,14 @@
 """Definitions of functions, procedures and aggregates."""
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import Final, Literal, NamedTuple
+
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, split_name
+from exdbsql.schema.model.access import SIGNATURE_SEPARATOR, ObjectKey
+from exdbsql.schema.model.routine_types import shown_type
+
+INVALID_DEFINITION: Final = "42P13"
 
 Mode = Literal["in", "out", "inout", "variadic", "table"]
 Volatility = Literal["immutable", "stable", "volatile"]
@@ -25,13 +32,19 @@ class Argument:
 
 @dataclass(frozen=True, slots=True)
 class Aggregation:
-    """The options of CREATE AGGREGATE. Functions are given by stored name, and the type as in `Argument`."""
+    """The options of CREATE AGGREGATE. Functions are given by stored name, and the type as in `Argument`.
+
+    A function may be a built-in one. The last three options only permit optimizations.
+    """
 
     transition: str
     state_type: str
     initial: str | None = None
     final: str | None = None
     final_extra: bool = False
+    combine: str | None = None
+    final_modify: str = "read_only"
+    state_size: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +56,7 @@ class Routine:
         result: the type as in `Argument`. It is ``record`` for several output arguments, and ``void`` for none.
         body: the source as it was written. Its names are resolved when it runs.
         body_form: "string", or the standard forms "return" and "atomic", whose `body` has stored names.
+            The first is an expression, and the second has statements with semicolons between them.
         settings: the SET clauses.
     """
 
@@ -63,6 +77,28 @@ class Routine:
     rows: float = 0.0
     settings: tuple[tuple[str, str], ...] = ()
     aggregation: Aggregation | None = None
+    comment: str | None = None
+
+    def __str__(self) -> str:
+        """The name and the input types, as messages give them."""
+        _, schema, name = split_name(self.name)
+        prefix = "" if schema == "public" else f"{quote_name(schema)}."
+        return f"{prefix}{quote_name(name)}({','.join(shown_type(one.type) for one in self.inputs)})"
+
+    @property
+    def signature(self) -> str:
+        """The input types, which identify an overload."""
+        return ", ".join(one.type for one in self.inputs)
+
+    @property
+    def key(self) -> ObjectKey:
+        """The key of its owner and privileges."""
+        return ObjectKey(self.kind, f"{self.name}{SIGNATURE_SEPARATOR}{self.signature}")
+
+    @property
+    def is_temporary(self) -> bool:
+        """Whether it belongs to one session."""
+        return split_name(self.name)[1] == TEMPORARY_SCHEMA
 
     @property
     def inputs(self) -> tuple[Argument, ...]:
@@ -73,3 +109,18 @@ class Routine:
     def outputs(self) -> tuple[Argument, ...]:
         """The arguments that form the result."""
         return tuple(one for one in self.arguments if one.mode in ("out", "inout", "table"))
+
+
+class RoutineName(NamedTuple):
+    """How DDL names an existing routine.
+
+    Attributes:
+        kind: the word in the statement: function, procedure, aggregate or routine.
+        arguments: None without a list.
+        has_modes: whether the list has a word such as IN or OUT.
+    """
+
+    kind: str
+    name: str
+    arguments: tuple[Argument, ...] | None = None
+    has_modes: bool = False

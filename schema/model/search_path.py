@@ -21,6 +21,7 @@ from exdbsql.schema.base.stored_names import (
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import find_type, relation_of
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -62,6 +63,16 @@ def note_names(*stored: str) -> None:
     """Record that the statement being planned depends on what these names mean."""
     if (found := looked_up.get()) is not None:
         found.update(stored)
+
+
+resolved_calls: Final[ContextVar[dict[int, Routine] | None]] = ContextVar("resolved_calls", default=None)
+"""While a stored text is bound, collects the routine of each call by the call's offset."""
+
+
+def note_call(start: int, routine: Routine) -> None:
+    """Record the overload that the binder has chosen for the call at an offset of the text being bound."""
+    if (found := resolved_calls.get()) is not None:
+        found[start] = routine
 
 
 @text_cache(1024)
@@ -169,7 +180,34 @@ class Names:
             raise ProgrammingError("no schema has been selected to create in", sqlstate=sqlstate.INVALID_SCHEMA_NAME)
         return self._resolve(parts, lambda _: False)
 
+    def type_or_relation(self, parts: Sequence[str]) -> str:
+        """Like `type`, but a table or view stands for its row type."""
+        known = self.dictionary
+        return self._resolve(parts, lambda name: name in known.types or name in known.tables or name in known.views)
+
+    def routines(self, parts: Sequence[str]) -> list[Routine]:
+        """The routines that ``[[database.]schema.]name`` may mean, in the order of the path.
+
+        A routine hides those with the same input types in later schemas.
+        """
+        found: dict[str, Routine] = {}
+        for name in self.candidates(parts):
+            for routine in self.dictionary.routines.get(name, ()):
+                found.setdefault(routine.signature, routine)
+        return list(found.values())
+
+    def shown_routine(self, stored: str) -> str:
+        """A routine's name as SQL text, qualified unless the path finds that name first in its schema."""
+        _, schema, name = split_name(stored)
+        first = next(filter(self.dictionary.routines.__contains__, self.candidates((name,))), None)
+        return quote_name(name) if first == stored else f"{quote_name(schema)}.{quote_name(name)}"
+
     def _resolve(self, parts: Sequence[str], exists: Callable[[str], bool]) -> str:
+        candidates = self.candidates(parts)
+        return next(filter(exists, candidates), candidates[0]) if len(candidates) > 1 else candidates[0]
+
+    def candidates(self, parts: Sequence[str]) -> list[str]:
+        """The stored names that a name may mean, in the order of the path. The plan being made depends on them."""
         database, name = self.path.database, parts[-1]
         if len(parts) > 3 or (len(parts) == 3 and not self._is_own_database(parts[0])):
             raise NotSupportedError(f'cross-database references are not implemented: "{".".join(parts)}"')
@@ -181,7 +219,7 @@ class Names:
             schemas = parts[-2:-1] or self.searched or ("",)
             candidates = [stored_name(database, schema, name) for schema in schemas]
         note_names(*candidates)
-        return next(filter(exists, candidates), candidates[0]) if len(candidates) > 1 else candidates[0]
+        return candidates
 
     def _is_own_database(self, name: str) -> bool:
         return name == (self.path.database or self.path.default_database)

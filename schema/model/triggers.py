@@ -1,11 +1,13 @@
 """Definitions of triggers."""
 
 from dataclasses import dataclass
-from typing import Literal
+from typing import Final, Literal
 
 Timing = Literal["BEFORE", "AFTER", "INSTEAD OF"]
 Event = Literal["INSERT", "UPDATE", "DELETE", "TRUNCATE"]
 Firing = Literal["origin", "disabled", "replica", "always"]
+EVENTS: Final[tuple[Event, ...]] = ("INSERT", "DELETE", "UPDATE", "TRUNCATE")
+"""In the order in which a trigger lists them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,3 +37,4 @@ class Trigger:
     is_deferrable: bool = False
     is_initially_deferred: bool = False
     firing: Firing = "origin"
+    comment: str | None = None

@@ -28,6 +28,7 @@ _FORMS: Final = {
     "ONLY with parentheses": r"(alter table (if exists )?|create (unique )?index [^(]*\bon )only \(",
     "* after the name of a table": r"(alter table (if exists )?|create (unique )?index [^(]*\bon )\S+ (\. \S+ )*\*",
     "ALTER SEQUENCE ... SET LOGGED": r"alter sequence .* set (un)?logged$",
+    "DROP EXTENSION": r"drop extension ",
     "this form of CREATE EXTENSION": r"create extension (?!(if not exists plpgsql( with schema pg_catalog)?"
     r"|if not exists pg_stat_statements( with schema public)?|pg_stat_statements)$)",
 }
@@ -36,6 +37,9 @@ _FORMS: Final = {
 _FEATURES: Final = {
     "AlterConstraint": "ALTER CONSTRAINT",
     "AlterView.column": "renaming a column of a view",
+    **dict.fromkeys(("CreateRoutine", "AlterRoutine", "DropRoutine", "CommentOnRoutine"), "DDL on a routine"),
+    **dict.fromkeys(("CreateTrigger", "AlterTrigger", "DropTrigger", "CommentOnTrigger"), "DDL on a trigger"),
+    "SetFiring": "ENABLE or DISABLE TRIGGER",
     "DropExpression": "DROP EXPRESSION",
     "UseIndex": "ADD CONSTRAINT ... USING INDEX",
 }

@@ -1,0 +1,146 @@
+"""Applies CREATE, ALTER, DROP and COMMENT for routines. Each function checks its own privileges."""
+
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, schema_of, split_name, stored_name
+from exdbsql.schema.changes.ownership import new_acl, require_schema
+from exdbsql.schema.changes.routine_rules import check_replacement, completed
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.access import INITIAL_ACCESS, denied, schema_key
+from exdbsql.schema.model.routine_lookup import find_routine, matching
+from exdbsql.schema.model.routine_types import shown_type
+from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine, RoutineName
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+DUPLICATE_FUNCTION = "42723"
+
+
+def with_routines(dictionary: "Dictionary", changes: Mapping[Routine, Routine | None]) -> "Dictionary":
+    """The dictionary with routines replaced, or dropped for None. Their owners and privileges follow."""
+    names = {one.name for pair in changes.items() for one in pair if one is not None}
+    overloads: dict[str, list[Routine]] = {name: [] for name in sorted(names)}
+    for old in (one for name in overloads for one in dictionary.routines.get(name, ())):
+        if (new := changes.get(old, old)) is not None:
+            overloads[new.name].append(new)
+    routines = dictionary.routines.edited(
+        [(name, tuple(kept)) for name, kept in overloads.items() if kept],
+        [name for name, kept in overloads.items() if not kept],
+    )
+    access = dictionary.access
+    moved = {old.key: new for old, new in changes.items() if old.key in access.objects}
+    if moved:
+        lists = {new.key: access.objects[key] for key, new in moved.items() if new is not None}
+        access = replace(access, objects=access.objects.edited(lists.items(), moved.keys() - lists.keys()))
+    return dictionary.changed(routines=routines, access=access)
+
+
+def _require_create(dictionary: "Dictionary", name: str, role: str) -> None:
+    if split_name(name)[1] != TEMPORARY_SCHEMA:
+        dictionary.access.require(role, require_schema(dictionary, schema_of(name)), "CREATE")
+
+
+def _overload(dictionary: "Dictionary", routine: Routine) -> Routine | None:
+    return next((one for one in dictionary.routines.get(routine.name, ()) if one.signature == routine.signature), None)
+
+
+def _with_settings(routine: Routine, changes: Iterable[ddl.SettingChange]) -> Routine:
+    settings = dict(routine.settings)
+    for name, value, from_current in changes:
+        if from_current:
+            raise NotSupportedError("SET ... FROM CURRENT in a list of definitions is not supported")
+        if name is not None and value is not None:
+            settings[name] = value
+        else:
+            settings = {key: kept for key, kept in settings.items() if name not in (key, None)}
+    return replace(routine, settings=tuple(settings.items()))
+
+
+def _check_options(dictionary: "Dictionary", routine: Routine, role: str, *, sets_leakproof: bool) -> None:
+    if sets_leakproof and not dictionary.access.is_superuser(role):
+        raise denied("only superuser can define a leakproof function")
+    if routine.rows and not routine.returns_set:
+        message = "ROWS is not applicable when function does not return a set"
+        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+
+
+def create_routine(dictionary: "Dictionary", statement: ddl.CreateRoutine) -> "Dictionary":
+    """The dictionary with the routine. Its body is not checked."""
+    access, role = dictionary.access, statement.role
+    _require_create(dictionary, statement.routine.name, role)
+    routine = _with_settings(completed(statement.routine, dictionary), statement.settings)
+    _check_options(dictionary, routine, role, sets_leakproof=routine.is_leakproof)
+    if (old := _overload(dictionary, routine)) is not None:
+        if not statement.or_replace:
+            message = f'function "{bare_name(old.name)}" already exists with same argument types'
+            raise ProgrammingError(message, sqlstate=DUPLICATE_FUNCTION)
+        access.require_owner(role, old.key)
+        check_replacement(old, routine)
+        return with_routines(dictionary, {old: replace(routine, comment=old.comment)})
+    if (acl := new_acl(access, routine.key, role)) != INITIAL_ACCESS.acl(routine.key):
+        access = replace(access, objects=access.objects.set(routine.key, acl))
+    overloads = (*dictionary.routines.get(routine.name, ()), routine)
+    return dictionary.changed(routines=dictionary.routines.set(routine.name, overloads), access=access)
+
+
+def _owned(dictionary: "Dictionary", name: RoutineName, role: str, *, or_schema: bool = False) -> Routine:
+    routine, access = find_routine(dictionary, name), dictionary.access
+    if not routine.is_temporary:
+        access.require(role, schema_key(routine.name), "USAGE")
+    if not (or_schema and access.owns(role, schema_key(routine.name))):
+        access.require_owner(role, routine.key)
+    return routine
+
+
+def _refuse_aggregate(routine: Routine, hint: str | None = None) -> None:
+    if routine.aggregation is not None:
+        message = f'"{bare_name(routine.name)}" is an aggregate function'
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint=hint)
+
+
+def alter_routine(dictionary: "Dictionary", statement: ddl.AlterRoutine) -> "Dictionary":
+    """The dictionary with other options of a routine, or with another name or schema."""
+    old, options = _owned(dictionary, statement.target, statement.role), statement.options
+    if statement.schema is not None:
+        if old.is_temporary or bare_name(statement.schema) == TEMPORARY_SCHEMA:
+            raise NotSupportedError("cannot move objects into or out of temporary schemas")
+        name = stored_name(split_name(statement.schema)[0], bare_name(statement.schema), bare_name(old.name))
+        return dictionary if name == old.name else _renamed(dictionary, old, name, statement.role)
+    if statement.new_name is not None:
+        return _renamed(dictionary, old, statement.new_name, statement.role)
+    _refuse_aggregate(old)
+    if old.kind == "procedure" and options.keys() - {"is_security_definer"}:
+        raise ProgrammingError("invalid attribute in procedure definition", sqlstate=INVALID_DEFINITION)
+    new = _with_settings(replace(old, **options), statement.settings)
+    _check_options(dictionary, new, statement.role, sets_leakproof=options.get("is_leakproof", False))
+    return with_routines(dictionary, {old: new})
+
+
+def _renamed(dictionary: "Dictionary", old: Routine, name: str, role: str) -> "Dictionary":
+    _require_create(dictionary, name, role)
+    new = replace(old, name=name)
+    if _overload(dictionary, new) is not None:
+        types = ", ".join(shown_type(one.type) for one in new.inputs)
+        message = f'function {bare_name(name)}({types}) already exists in schema "{split_name(name)[1]}"'
+        raise ProgrammingError(message, sqlstate=DUPLICATE_FUNCTION)
+    return with_routines(dictionary, {old: new})
+
+
+def drop_routines(dictionary: "Dictionary", statement: ddl.DropRoutine) -> "Dictionary":
+    """The dictionary without the routines. Only CASCADE drops what depends on them."""
+    names = [name for name in statement.names if not statement.if_exists or matching(dictionary, name)]
+    gone = [_owned(dictionary, name, statement.role, or_schema=True) for name in names]
+    for routine in gone if statement.names[0].kind == "function" else ():
+        _refuse_aggregate(routine, "Use DROP AGGREGATE to drop aggregate functions.")
+    return with_routines(dictionary, dict.fromkeys(gone)) if gone else dictionary
+
+
+def comment_on_routine(dictionary: "Dictionary", statement: ddl.CommentOnRoutine) -> "Dictionary":
+    """The dictionary with the comment set or removed."""
+    old = _owned(dictionary, statement.target, statement.role)
+    return with_routines(dictionary, {old: replace(old, comment=statement.text)})

@@ -1,0 +1,141 @@
+"""PostgreSQL's rules for the definition of a routine, and for its replacement."""
+
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.routine_lookup import resolved_type
+from exdbsql.schema.model.routine_types import (
+    COMPATIBLE_POLYMORPHIC,
+    POLYMORPHIC,
+    PSEUDO_TYPES,
+    SIMPLE_POLYMORPHIC,
+    shown_type,
+)
+from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+_ANY = quote_name("any")
+
+
+def invalid(message: str, detail: str | None = None, hint: str | None = None) -> ProgrammingError:
+    """The error 42P13."""
+    return ProgrammingError(message, sqlstate=INVALID_DEFINITION, detail=detail, hint=hint)
+
+
+def completed(routine: Routine, dictionary: "Dictionary") -> Routine:
+    """A parsed routine with its actual types and its result, if it is valid."""
+    arguments = tuple(replace(one, type=resolved_type(dictionary, one.type)) for one in routine.arguments)
+    routine = replace(routine, arguments=arguments)
+    _check_order(routine)
+    _check_names(routine)
+    if routine.aggregation is None:
+        routine = replace(
+            routine, result=_result(routine, routine.result and resolved_type(dictionary, routine.result))
+        )
+        _check_pseudo_types(routine)
+    return routine
+
+
+def _check_order(routine: Routine) -> None:
+    has_variadic = has_default = False
+    for one in routine.arguments:
+        is_input = one.mode not in ("out", "table")
+        if has_variadic and (is_input or routine.kind == "procedure"):
+            raise invalid(f"VARIADIC parameter must be the last {'input ' * is_input}parameter")
+        if one.mode == "variadic" and not (one.type.endswith("[]") or one.type in ("anyarray", "anycompatiblearray", _ANY)):  # fmt: skip
+            raise invalid("VARIADIC parameter must be an array")
+        if one.default is not None and not is_input:
+            raise invalid("only input parameters can have default values")
+        if one.default is None and has_default and is_input:
+            raise invalid("input parameters after one with a default value must also have defaults")
+        if one.default is None and has_default and routine.kind == "procedure":
+            raise invalid("procedure OUT parameters cannot appear after one with a default value")
+        has_variadic |= one.mode == "variadic"
+        has_default |= one.default is not None
+    if len(routine.inputs) > 100:
+        raise ProgrammingError("functions cannot have more than 100 arguments", sqlstate="54023")
+
+
+def _check_names(routine: Routine) -> None:
+    for arguments in (routine.inputs, routine.outputs):
+        names = [one.name for one in arguments if one.name]
+        for name in names:
+            if names.count(name) > 1:
+                raise invalid(f'parameter name "{name}" used more than once')
+
+
+def _result(routine: Routine, declared: str) -> str:
+    outputs = routine.outputs
+    if routine.kind == "procedure":
+        return "record" if outputs else "void"
+    implied = "record" if len(outputs) > 1 else outputs[0].type if outputs else ""
+    if declared and implied and declared != implied:
+        raise invalid(f"function result type must be {shown_type(implied)} because of OUT parameters")
+    if not (declared or implied):
+        raise invalid("function result type must be specified")
+    return declared or implied
+
+
+def check_polymorphic(routine: Routine, kind: str, what: str = "result") -> None:
+    """Raise 42P13 if the arguments do not determine a polymorphic type."""
+    names = {
+        SIMPLE_POLYMORPHIC: "anyelement, anyarray, anynonarray, anyenum, anyrange, or anymultirange",
+        COMPATIBLE_POLYMORPHIC: "anycompatible, anycompatiblearray, anycompatiblenonarray, anycompatiblerange, or "
+        "anycompatiblemultirange",
+    }
+    for family, listed in names.items():
+        if kind in family and not any(one.type in family for one in routine.inputs):
+            detail = f"A result of type {kind} requires at least one input of type {listed}."
+            raise invalid(f"cannot determine {what} data type", detail)
+
+
+def _check_pseudo_types(routine: Routine) -> None:
+    result, is_sql = routine.result, routine.language == "sql"
+    for kind in (result, *(one.type for one in routine.outputs)):
+        check_polymorphic(routine, kind)
+    if result == "event_trigger":
+        raise NotSupportedError("event triggers are not supported")
+    if routine.body_form != "string" and any(one.type in POLYMORPHIC for one in routine.inputs):
+        raise invalid("SQL function with unquoted function body cannot have polymorphic arguments")
+    if result.strip('"') in PSEUDO_TYPES and result not in (*POLYMORPHIC, "record", "void", *(() if is_sql else ("trigger",))):  # fmt: skip
+        raise _wrong_type(routine, f"cannot return type {result}")
+    for one in routine.inputs if is_sql else routine.arguments:
+        if one.type.strip('"') in PSEUDO_TYPES and one.type not in (*POLYMORPHIC, *(() if is_sql else ("record",))):
+            raise _wrong_type(routine, f"cannot {'have arguments of' if is_sql else 'accept'} type {one.type}")
+    if result == "trigger" and routine.inputs:
+        hint = "The arguments of the trigger can be accessed through TG_NARGS and TG_ARGV instead."
+        raise invalid("trigger functions cannot have declared arguments", hint=hint)
+
+
+def _wrong_type(routine: Routine, what: str) -> ProgrammingError | NotSupportedError:
+    return (
+        invalid(f"SQL functions {what}")
+        if routine.language == "sql"
+        else NotSupportedError(f"PL/pgSQL functions {what}")
+    )
+
+
+def check_replacement(old: Routine, new: Routine) -> None:
+    """Raise an error unless every call of `old` is a call of `new` with the same result type."""
+    if old.kind != new.kind:
+        detail = f'"{bare_name(old.name)}" is {"an aggregate function" if old.aggregation else f"a {old.kind}"}.'
+        raise ProgrammingError("cannot change routine kind", sqlstate=sqlstate.WRONG_OBJECT_TYPE, detail=detail)
+    hint = f"Use DROP {old.kind.upper()} {old} first."
+    if (old.result, old.returns_set) != (new.result, new.returns_set):
+        what = "whether a procedure has output parameters" if old.kind == "procedure" else "return type of existing function"  # fmt: skip
+        raise invalid(f"cannot change {what}", hint=hint)
+    before, after = ([(one.name or f"column{i}", one.type) for i, one in enumerate(r.outputs, 1)] for r in (old, new))
+    if old.result == "record" and before != after:
+        detail = "Row type defined by OUT parameters is different."
+        raise invalid("cannot change return type of existing function", detail, hint)
+    for was, now in zip(old.inputs, new.inputs, strict=True):
+        if was.name and was.name != now.name:
+            raise invalid(f'cannot change name of input parameter "{was.name}"', hint=hint)
+        if was.default is not None and now.default is None:
+            raise invalid("cannot remove parameter defaults from existing function", hint=hint)

@@ -1,0 +1,94 @@
+"""Parses the definition in CREATE AGGREGATE, in its current form and in the old one with BASETYPE."""
+
+from typing import Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.ddl.routine_names import read_arguments, read_function_parts, read_type_text, stored_routine
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Argument, Routine, RoutineName
+from exdbsql.schema.types.sql_types import BOOLEAN
+from exdbsql.schema.types.token_reader import TokenReader
+
+_FUNCTIONS: Final = ("sfunc", "finalfunc", "combinefunc")
+_VALUES: Final = ("initcond", "parallel", "sspace", "finalfunc_modify")
+_MODES: Final = ("read_only", "shareable", "read_write")
+
+
+def read_aggregate(reader: TokenReader) -> Routine:
+    """What follows CREATE AGGREGATE."""
+    name = stored_routine(reader, read_function_parts(reader))
+    is_old = (third := reader.peek(2)) is not None and third.is_symbol("=")
+    arguments = () if is_old else read_arguments(reader, is_aggregate=True)[0]
+    if any(one.mode in ("out", "inout") for one in arguments):
+        raise reader.not_supported("an output argument of an aggregate")
+    options = _read_options(reader)
+    for required in ("stype", "sfunc"):
+        if required not in options:
+            raise ProgrammingError(f"aggregate {required} must be specified", sqlstate=INVALID_DEFINITION)
+    if is_old != ("basetype" in options):
+        message = "aggregate input type must be specified" if is_old else "basetype is redundant with aggregate input type specification"  # fmt: skip
+        raise ProgrammingError(message, sqlstate=INVALID_DEFINITION)
+    if is_old and options["basetype"] != quote_name("any"):
+        arguments = (Argument("", options["basetype"]),)
+    aggregation = Aggregation(
+        options["sfunc"],
+        options["stype"],
+        options.get("initcond"),
+        options.get("finalfunc"),
+        BOOLEAN.parse(options.get("finalfunc_extra", "false")),
+        options.get("combinefunc"),
+        _choice(options, "finalfunc_modify", _MODES),
+        int(options["sspace"]) if options.get("sspace", "").isdecimal() else 0,
+    )
+    parallel = _choice(options, "parallel", ("unsafe", "safe", "restricted"))
+    return Routine(
+        name,
+        "aggregate",
+        arguments,
+        language="internal",
+        volatility="immutable",
+        parallel=parallel,  # type: ignore[arg-type]  # `_choice` has checked it
+        cost=1.0,
+        aggregation=aggregation,
+    )
+
+
+def _choice(options: dict[str, str], name: str, words: tuple[str, ...]) -> str:
+    if (word := options.get(name, words[0]).lower()) not in words:
+        message = f'parameter "{name}" must be {", ".join(words[:-1]).upper()}, or {words[-1].upper()}'
+        raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
+    return word
+
+
+def _read_options(reader: TokenReader) -> dict[str, str]:
+    reader.expect_symbol("(")
+    options: dict[str, str] = {}
+    while not options or reader.accept_symbol(","):
+        token, name = reader.peek(), reader.name("an option").removesuffix("1")
+        if name not in (*_FUNCTIONS, *_VALUES, "stype", "basetype", "finalfunc_extra"):
+            raise reader.not_supported(f"the aggregate option {name.upper()}", at=token)
+        if name == "finalfunc_extra" and not reader.next_is_symbol("="):
+            options[name] = "true"
+            continue
+        reader.expect_symbol("=")
+        options[name] = _read_value(reader, name)
+    reader.expect_symbol(")")
+    return options
+
+
+def _read_value(reader: TokenReader, name: str) -> str:
+    if name in _FUNCTIONS:
+        parts, start, end = read_function_parts(reader)
+        is_built_in = parts[:-1] == ("pg_catalog",)
+        return parts[-1] if is_built_in else stored_routine(reader, (parts, start, end), RoutineName("support", ""))
+    token = reader.peek()
+    if name == "basetype" and token is not None and token.value.lower() == "any":
+        return quote_name(reader.take().value.lower())
+    if name in ("stype", "basetype"):
+        return read_type_text(reader)
+    sign = "-" if reader.accept_symbol("-") else ""
+    if (token := reader.peek()) is None or token.kind is TokenKind.SYMBOL:
+        raise reader.syntax_error(expected="a value")
+    return sign + reader.take().value

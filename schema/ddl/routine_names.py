@@ -1,0 +1,128 @@
+"""Parses the names, argument lists and types by which DDL identifies routines."""
+
+from typing import Final, cast
+
+from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, quote_name
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, stored_name
+from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.ddl.constraints import within
+from exdbsql.schema.ddl.resolving_reader import ResolvingReader
+from exdbsql.schema.model.canonical import canonical_text
+from exdbsql.schema.model.expressions import default_expression
+from exdbsql.schema.model.routine_types import PSEUDO_TYPES, user_type_text
+from exdbsql.schema.model.routines import Argument, Mode, RoutineName
+from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.type_names import is_built_in, read_declared_type
+
+ROUTINE_KINDS: Final = ("function", "procedure", "routine", "aggregate")
+_SECOND_WORDS: Final = ("precision", "varying", "with", "without", "array", "default", "order")
+"""Words after which the preceding word is a type, and not the name of an argument."""
+
+
+def read_function_parts(reader: TokenReader) -> tuple[tuple[str, ...], int, int]:
+    """Consume the possibly qualified name of a routine. Return its parts and its offsets."""
+    start = reader.offset
+    word = reader.accept_one_of(*FUNCTION_NAME_WORDS)
+    return (word.value,) if word else reader.dotted_name("a function name"), start, reader.previous_end()
+
+
+def stored_routine(
+    reader: TokenReader, written: tuple[tuple[str, ...], int, int], wanted: RoutineName | None = None
+) -> str:
+    """The stored name of the routine that is `wanted`, or else of a new one."""
+    if isinstance(reader, ResolvingReader):
+        return reader.routine_name(*written, wanted)
+    parts = written[0]
+    return stored_name("", *parts) if parts[:-1] == (TEMPORARY_SCHEMA,) else reader.object_name(*written)
+
+
+def read_routine_name(reader: TokenReader, kind: str) -> RoutineName:
+    """Consume the name of an existing routine, with or without its arguments."""
+    written = read_function_parts(reader)
+    has_list = kind == "aggregate" or reader.next_is_symbol("(")
+    arguments, has_modes = read_arguments(reader, is_aggregate=kind == "aggregate") if has_list else (None, False)
+    wanted = RoutineName(kind, "", arguments, has_modes)
+    return wanted._replace(name=stored_routine(reader, written, wanted))
+
+
+def read_arguments(
+    reader: TokenReader, *, defaults: bool = False, is_aggregate: bool = False
+) -> tuple[tuple[Argument, ...], bool]:
+    """Consume an argument list. Also return whether any argument has an explicit mode."""
+    reader.expect_symbol("(")
+    found: list[Argument] = []
+    has_modes = False
+    is_empty = reader.accept_symbol("*") if is_aggregate else reader.next_is_symbol(")")
+    while not is_empty and (not found or reader.accept_symbol(",")):
+        if is_aggregate and reader.next_is("order", "by"):
+            break
+        mode = _read_mode(reader)
+        name = reader.take().value if _is_named(reader) else ""
+        mode = mode or _read_mode(reader)
+        has_modes |= mode is not None
+        kind = read_type_text(reader)
+        has_default = defaults and (reader.accept("default") or reader.accept_symbol("="))
+        found.append(Argument(name, kind, mode or "in", _read_default(reader) if has_default else None))
+    if is_aggregate and reader.next_is("order", "by"):
+        raise reader.not_supported("a user-defined ordered-set aggregate")
+    reader.expect_symbol(")")
+    return tuple(found), has_modes
+
+
+def _read_mode(reader: TokenReader) -> Mode | None:
+    if reader.accept("in", "out"):
+        return "inout"
+    word = reader.accept_one_of("in", "out", "inout", "variadic")
+    return None if word is None else cast(Mode, word.value)
+
+
+def _is_named(reader: TokenReader) -> bool:
+    first, second = reader.peek(), reader.peek(1)
+    names = TokenKind.WORD, TokenKind.QUOTED_NAME
+    if first is None or second is None or first.kind not in names or second.kind not in names:
+        return False
+    return not (second.is_word(*_SECOND_WORDS) or first.is_word("interval"))
+
+
+def _read_default(reader: TokenReader) -> str:
+    start, depth = reader.offset, 0
+    while (token := reader.peek()) is not None and not (depth == 0 and token.is_symbol(",", ")")):
+        depth += reader.take().is_symbol("(", "[") - token.is_symbol(")", "]")
+    text = reader.slice(start, max(start, reader.previous_end()))
+    with within(reader, start):
+        return default_expression(text, None) or canonical_text(text)
+
+
+def read_type_text(reader: TokenReader) -> str:
+    """Consume a type. ``table.column%TYPE`` and the existence of a user-defined type are left to the statement."""
+    length = 1
+    while (dot := reader.peek(length)) is not None and dot.is_symbol("."):
+        length += 2
+    start, first, last, after = reader.offset, reader.peek(), reader.peek(length - 1), reader.peek(length)
+    if first is None or last is None or last.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+        raise reader.syntax_error(expected="a type")
+    if after is not None and after.is_symbol("%"):
+        table, column = reader.column_name("Specify the column as table.column%TYPE.")
+        reader.take()
+        reader.expect("type")
+        return f"{quote_name(table)}.{quote_name(column)}%TYPE"
+    if length == 1 or first.value == "pg_catalog":
+        if last.value in PSEUDO_TYPES:
+            for _ in range(length):
+                reader.take()
+            return quote_name(last.value) + _read_brackets(reader)
+        if length > 1 or is_built_in(last.value.removeprefix("_")) or reader.next_is("double", "precision"):
+            return str(read_declared_type(reader).unconstrained)
+    written = reader.dotted_name("a type"), start, reader.previous_end()
+    name = reader.type_name(*written) if isinstance(reader, ResolvingReader) else reader.object_name(*written)
+    return user_type_text(name) + _read_brackets(reader)
+
+
+def _read_brackets(reader: TokenReader) -> str:
+    is_array = reader.accept("array")
+    while reader.accept_symbol("["):
+        is_array = True
+        if reader.next_is_number():
+            reader.take()
+        reader.expect_symbol("]")
+    return "[]" * is_array

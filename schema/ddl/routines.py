@@ -1,0 +1,237 @@
+"""Parses CREATE, ALTER and DROP for functions, procedures and aggregates.
+
+The rules that need the types of the arguments are in :mod:`exdbsql.schema.changes.routine_rules`.
+"""
+
+import math
+from typing import Any, Final, Literal
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import sibling_name
+from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.ddl.aggregates import read_aggregate
+from exdbsql.schema.ddl.constraints import within
+from exdbsql.schema.ddl.names import read_if_exists
+from exdbsql.schema.ddl.namespaces import read_setting_value
+from exdbsql.schema.ddl.routine_names import (
+    ROUTINE_KINDS,
+    read_arguments,
+    read_function_parts,
+    read_routine_name,
+    read_type_text,
+    stored_routine,
+)
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.canonical import canonical_text
+from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, DdlStatement, DropRoutine, SettingChange
+from exdbsql.schema.model.routines import INVALID_DEFINITION, Argument, Routine
+from exdbsql.schema.syntax.parse import parse_expression, parse_statement
+from exdbsql.schema.types.token_reader import TokenReader
+
+_FLAGS: Final[dict[tuple[str, ...], tuple[str, Any]]] = {
+    **{(word,): ("volatility", word) for word in ("immutable", "stable", "volatile")},
+    **{("parallel", word): ("parallel", word) for word in ("unsafe", "restricted", "safe")},
+    **{
+        (*external, "security", word): ("is_security_definer", word == "definer")
+        for external in ((), ("external",))
+        for word in ("definer", "invoker")
+    },
+    ("strict",): ("is_strict", True),
+    ("returns", "null", "on", "null", "input"): ("is_strict", True),
+    ("called", "on", "null", "input"): ("is_strict", False),
+    ("leakproof",): ("is_leakproof", True),
+    ("not", "leakproof"): ("is_leakproof", False),
+}
+_OF_PROCEDURES: Final = ("language", "body", "is_security_definer")
+_OTHER_LANGUAGES: Final = ("c", "internal", "plperl", "plpython", "pltcl", "plv8", "pljava", "pllua", "plr", "plsh")
+_STATEMENT_WORDS: Final = ("select", "with", "values", "table", "insert", "update", "delete", "merge")
+
+
+def read_routine_statement(reader: TokenReader) -> DdlStatement | None:
+    """The next statement if it is one of this module's. Otherwise nothing is consumed."""
+    for modifiers in (("or", "replace"), ()):
+        if reader.accept("create", *modifiers, "aggregate"):
+            return CreateRoutine(read_aggregate(reader), bool(modifiers))
+        if reader.accept("create", *modifiers, "function"):
+            return _read_create(reader, "function", or_replace=bool(modifiers))
+        if reader.accept("create", *modifiers, "procedure"):
+            return _read_create(reader, "procedure", or_replace=bool(modifiers))
+    for kind in ROUTINE_KINDS:
+        if reader.accept("alter", kind):
+            return _read_alter(reader, kind)
+        if reader.accept("drop", kind):
+            if_exists, names = read_if_exists(reader), [read_routine_name(reader, kind)]
+            while reader.accept_symbol(","):
+                names.append(read_routine_name(reader, kind))
+            return DropRoutine(tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade"))
+    return None
+
+
+def _invalid(message: str) -> ProgrammingError:
+    return ProgrammingError(message, sqlstate=INVALID_DEFINITION)
+
+
+def _read_create(reader: TokenReader, kind: Literal["function", "procedure"], *, or_replace: bool) -> CreateRoutine:
+    name = stored_routine(reader, read_function_parts(reader))
+    arguments, _ = read_arguments(reader, defaults=True)
+    result, returns_set = "", False
+    if kind == "function" and reader.accept("returns", "table"):
+        if any(one.mode in ("out", "inout") for one in arguments):
+            message = "OUT and INOUT arguments aren't allowed in TABLE functions"
+            raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
+        arguments, returns_set = arguments + _read_table_columns(reader), True
+    elif kind == "function" and not reader.next_is("returns", "null") and reader.accept("returns"):
+        returns_set, result = reader.accept("setof"), read_type_text(reader)
+    options, settings = _read_options(reader, kind, creating=True)
+    body_start = options.pop("body_start", 0)
+    if (standard := _read_standard_body(reader)) is not None:
+        if "body" in options:
+            raise _invalid("duplicate function body specified")
+        if options.setdefault("language", "sql") != "sql":
+            raise _invalid("inline SQL function body only valid for language SQL")
+        options["body_form"], options["body"] = standard
+    reader.expect_end()
+    if "language" not in options:
+        raise _invalid("no language specified")
+    _require_language(options["language"])
+    if "body" not in options:
+        raise _invalid("no function body specified")
+    routine = Routine(name, kind, arguments, result, returns_set, **{"rows": 1000.0 * returns_set, **options})
+    return CreateRoutine(routine, or_replace, settings, body_start)
+
+
+def _require_language(name: str) -> None:
+    if name.rstrip("23u") in _OTHER_LANGUAGES:
+        raise NotSupportedError(f'language "{name}" is not supported', hint="Use LANGUAGE sql or LANGUAGE plpgsql.")
+    if name not in ("sql", "plpgsql"):
+        raise ProgrammingError(f'language "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+
+
+def _read_table_columns(reader: TokenReader) -> tuple[Argument, ...]:
+    reader.expect_symbol("(")
+    columns: list[Argument] = []
+    while not columns or reader.accept_symbol(","):
+        columns.append(Argument(reader.name("a column name"), read_type_text(reader), "table"))
+    reader.expect_symbol(")")
+    return tuple(columns)
+
+
+def _read_options(
+    reader: TokenReader, kind: str, *, creating: bool
+) -> tuple[dict[str, Any], tuple[SettingChange, ...]]:
+    """The options by the names of the fields of `Routine`, and the SET and RESET clauses."""
+    options: dict[str, Any] = {}
+    settings: list[SettingChange] = []
+    while True:
+        token = reader.peek()
+        if verb := reader.accept_one_of("set", "reset"):
+            settings.append(_read_setting(reader, resets=verb.is_word("reset")))
+            continue
+        found = _read_option(reader) or (_read_definition(reader, options) if creating else None)
+        if found is None:
+            return options, tuple(settings)
+        with reader.at(token):
+            if kind == "procedure" and found[0] not in _OF_PROCEDURES:
+                raise _invalid("invalid attribute in procedure definition")
+            if found[0] in options:
+                raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+        options[found[0]] = found[1]
+
+
+def _read_option(reader: TokenReader) -> tuple[str, Any] | None:
+    if word := reader.accept_one_of("cost", "rows"):
+        is_negative = reader.accept_symbol("-")
+        if (number := reader.peek()) is None or number.kind is not TokenKind.NUMBER or not _is_float(number.value):
+            raise reader.syntax_error(expected="a number")
+        if (value := float(reader.take().value)) == 0 or is_negative:
+            raise ProgrammingError(f"{word.value.upper()} must be positive", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        return word.value, value
+    if word := reader.accept_one_of("support", "transform", "window"):
+        raise reader.not_supported(f"{word.value.upper()} for a function", at=word)
+    found = next((flag for words, flag in _FLAGS.items() if reader.accept(*words)), None)
+    if found is None and reader.next_is("parallel"):
+        message = 'parameter "parallel" must be SAFE, RESTRICTED, or UNSAFE'
+        raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
+    return found
+
+
+def _is_float(text: str) -> bool:
+    try:
+        return math.isfinite(float(text))
+    except ValueError:
+        return False
+
+
+def _read_definition(reader: TokenReader, options: dict[str, Any]) -> tuple[str, str] | None:
+    if reader.accept("language"):
+        is_string = (token := reader.peek()) is not None and token.kind is TokenKind.STRING
+        return "language", reader.take().value if is_string else reader.name("a language")
+    if not reader.accept("as"):
+        return None
+    if (body := reader.peek()) is None or body.kind is not TokenKind.STRING:
+        raise reader.syntax_error(expected="a string constant")
+    reader.take()
+    options["body_start"] = max(reader.text.find(body.value, body.start + 1, body.end), body.start)
+    if reader.next_is_symbol(","):
+        language = options.get("language", "c")
+        _require_language(language)
+        raise _invalid(f'only one AS item needed for language "{language}"')
+    return "body", body.value
+
+
+def _read_setting(reader: TokenReader, *, resets: bool) -> SettingChange:
+    if resets and reader.accept("all"):
+        return SettingChange(None)
+    special = {("time", "zone"): "timezone", ("session", "authorization"): "session_authorization"}
+    name = next((name for words, name in special.items() if reader.accept(*words)), "")
+    needs_operator, name = not name, name or ".".join(reader.dotted_name("the name of a setting")).lower()
+    if resets or reader.accept("from", "current"):
+        return SettingChange(name, from_current=not resets)
+    if needs_operator and not (reader.accept_symbol("=") or reader.accept("to") or name == "role"):
+        raise reader.syntax_error(expected="TO")
+    return SettingChange(name, read_setting_value(reader, name))
+
+
+def _read_standard_body(reader: TokenReader) -> tuple[str, str] | None:
+    """The form and the canonical text of RETURN or BEGIN ATOMIC. In the latter, RETURN becomes SELECT."""
+    if reader.accept("return"):
+        return "return", _read_body_part(reader, is_expression=True)
+    if not reader.accept("begin", "atomic"):
+        return None
+    statements = []
+    while not reader.accept("end"):
+        if reader.accept("return"):
+            statements.append(f"SELECT {_read_body_part(reader, is_expression=True)}")
+        elif (first := reader.peek()) is None:
+            raise reader.syntax_error(expected="END")
+        elif first.kind is TokenKind.WORD and not first.is_word(*_STATEMENT_WORDS):
+            raise NotSupportedError(f"{first.value.upper()} is not yet supported in unquoted SQL function body")
+        elif not first.is_symbol(";"):
+            statements.append(_read_body_part(reader, is_expression=False))
+        reader.expect_symbol(";")
+    return "atomic", "; ".join(statements)
+
+
+def _read_body_part(reader: TokenReader, *, is_expression: bool) -> str:
+    start = reader.offset
+    while reader.peek() is not None and not reader.next_is_symbol(";"):
+        reader.take()
+    text = reader.slice(start, max(start, reader.previous_end()))
+    with within(reader, start):
+        (parse_expression if is_expression else parse_statement)(text)
+    return canonical_text(text)
+
+
+def _read_alter(reader: TokenReader, kind: str) -> AlterRoutine:
+    target = read_routine_name(reader, kind)
+    if reader.accept("rename", "to"):
+        return AlterRoutine(target, new_name=sibling_name(target.name, reader.name("a new name")))
+    if reader.accept("set", "schema"):
+        return AlterRoutine(target, schema=reader.schema_name())
+    if reader.next_is("depends") or reader.next_is("no", "depends"):
+        raise reader.not_supported("DEPENDS ON EXTENSION")
+    options, settings = ({}, ()) if kind == "aggregate" else _read_options(reader, kind, creating=False)
+    if not options and not settings:
+        raise reader.syntax_error()
+    reader.accept("restrict")
+    return AlterRoutine(target, options, settings)

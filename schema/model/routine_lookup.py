@@ -1,0 +1,86 @@
+"""Finds the routine that DDL names, and the types of its signature."""
+
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
+from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dependencies import user_type
+from exdbsql.schema.model.routine_types import shown_type, user_type_name, user_type_text
+from exdbsql.schema.model.routines import Routine, RoutineName
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def resolved_type(dictionary: "Dictionary", text: str) -> str:
+    """The type for a parsed one, which may be ``table.column%TYPE``. Raises 42704, 42P01 or 42703."""
+    if text.endswith("%TYPE"):
+        relation, _, name, *_ = (token.value for token in tokenize(text))
+        if not (table := dictionary.table(relation)).has_column(name):
+            message = f'column "{name}" of relation "{relation}" does not exist'
+            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+        column = table.column(name)
+        if (own := user_type(column)) is None:
+            return str(column.type.unconstrained)
+        return user_type_text(own.name) + "[]" * (column.domain is None and column.type.is_array)
+    if (missing := missing_type(dictionary, text)) is not None:
+        hint = did_you_mean(missing, (*dictionary.types, *dictionary.tables))
+        raise ProgrammingError(f'type "{missing}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
+    return text
+
+
+def missing_type(dictionary: "Dictionary", text: str) -> str | None:
+    """The name in the text of a type, if no type or relation has it."""
+    name = None if text.endswith("%TYPE") else user_type_name(text)
+    return None if name in dictionary.types or name in dictionary.tables or name in dictionary.views else name
+
+
+def matching(dictionary: "Dictionary", wanted: RoutineName) -> list[Routine]:
+    """The routines that a name may mean. The list of a procedure may include its outputs if it has no modes."""
+    overloads = dictionary.routines.get(wanted.name, ())
+    if wanted.arguments is None:
+        kinds = {"function": ("function", "aggregate"), "procedure": ("procedure",)}.get(wanted.kind)
+        return [one for one in overloads if kinds is None or one.kind in kinds]
+    if any(missing_type(dictionary, one.type) for one in wanted.arguments):
+        return []
+    types = [resolved_type(dictionary, one.type) for one in wanted.arguments if one.mode != "out"]
+    may_list_all = wanted.kind in ("procedure", "routine") and not wanted.has_modes
+    return [
+        routine
+        for routine in overloads
+        if [one.type for one in routine.inputs] == types
+        or (may_list_all and routine.kind == "procedure" and [one.type for one in routine.arguments] == types)
+    ]
+
+
+def written_name(stored: str) -> str:
+    """A routine's name in messages."""
+    _, schema, name = split_name(stored)
+    return name if schema == PUBLIC_SCHEMA else f"{schema}.{name}"
+
+
+def not_unique(wanted: RoutineName) -> ProgrammingError:
+    """The error 42725."""
+    kind = "function" if wanted.kind == "aggregate" else wanted.kind
+    hint = f"Specify the argument list to select the {kind} unambiguously."
+    return ProgrammingError(f'{kind} name "{written_name(wanted.name)}" is not unique', sqlstate="42725", hint=hint)
+
+
+def find_routine(dictionary: "Dictionary", wanted: RoutineName) -> Routine:
+    """The one routine that a name means. Raises 42883, 42725, 42809, or the errors of `resolved_type`."""
+    found = matching(dictionary, wanted)
+    if len(found) > 1:
+        raise not_unique(wanted)
+    name, kind = written_name(wanted.name), "function" if wanted.kind == "routine" else wanted.kind
+    types = [shown_type(resolved_type(dictionary, one.type)) for one in wanted.arguments or () if one.mode != "out"]
+    call = f"{name}({', '.join(types) or '*' * (kind == 'aggregate')})"
+    if not found:
+        message = f'could not find a {kind} named "{name}"' if wanted.arguments is None else f"{kind} {call} does not exist"  # fmt: skip
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_FUNCTION)
+    if wanted.kind not in ("routine", found[0].kind) and (wanted.kind, found[0].kind) != ("function", "aggregate"):
+        message = f"function {call} is not an aggregate" if kind == "aggregate" else f"{call} is not a {kind}"
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    return found[0]

@@ -1,0 +1,36 @@
+"""The text by which a routine names a type: a built-in type, a pseudo-type or a stored name, and ``[]`` for an array."""
+
+from typing import Final
+
+from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import without_prefixes
+from exdbsql.schema.base.tokens import TokenKind, tokenize
+from exdbsql.schema.types.type_names import is_built_in
+
+SIMPLE_POLYMORPHIC: Final = ("anyelement", "anyarray", "anynonarray", "anyenum")
+COMPATIBLE_POLYMORPHIC: Final = ("anycompatible", "anycompatiblearray", "anycompatiblenonarray")
+POLYMORPHIC: Final = SIMPLE_POLYMORPHIC + COMPATIBLE_POLYMORPHIC
+PSEUDO_TYPES: Final = (*POLYMORPHIC, "void", "record", "trigger", "any", "cstring", "internal", "event_trigger")
+
+
+def user_type_text(stored: str) -> str:
+    """The text for a user-defined type, or for the row type of a relation."""
+    return ("public." if is_built_in(stored) or stored in PSEUDO_TYPES else "") + quote_name(stored)
+
+
+@text_cache(1024)
+def user_type_name(text: str) -> str | None:
+    """The stored name in the text of a user-defined type or of its array. None for other types."""
+    names = [one.value for one in tokenize(text) if one.kind is not TokenKind.SYMBOL]
+    if text.startswith("public."):
+        return names[-1]
+    return None if len(names) > 1 or is_built_in(names[0]) or names[0] in PSEUDO_TYPES else names[0]
+
+
+def shown_type(text: str) -> str:
+    """A type as messages name it."""
+    name = user_type_name(text)
+    if name is None:
+        return text.replace("bpchar", "character")
+    return quote_name(without_prefixes(name)) + "[]" * text.endswith("[]")
