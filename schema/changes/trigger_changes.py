@@ -14,7 +14,7 @@ from exdbsql.schema.model.expressions import row_references
 from exdbsql.schema.model.routine_lookup import find_routine, written_name
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Trigger
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -68,17 +68,23 @@ def create_trigger(dictionary: "Dictionary", statement: ddl.CreateTrigger) -> "D
     _check_clauses(trigger)
     _check_transition_tables(trigger, is_view=table is None)
     _check_condition(trigger, table)
-    function = find_routine(dictionary, RoutineName("routine", trigger.function, ()))
-    if not function.is_temporary:
-        dictionary.access.require_use(role, function.key, "EXECUTE")
-    if function.result != "trigger":
-        message = f"function {written_name(function.name)} must return type trigger"
-        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+    if trigger.function not in BUILT_IN_TRIGGER_FUNCTIONS:
+        _check_function(dictionary, trigger.function, role)
     old, others = _split(dictionary, trigger.relation, trigger.name)
     if old is not None and (not statement.or_replace or old.is_constraint):
         raise _duplicate(old, "is a constraint trigger" if statement.or_replace else "already exists")
     _check_columns(trigger, table)
-    return with_triggers(dictionary, trigger.relation, [*others, replace(trigger, comment=old and old.comment)])
+    return with_triggers(
+        dictionary, trigger.relation, [*others, replace(trigger, comment=old.comment if old else None)]
+    )
+
+
+def _check_function(dictionary: "Dictionary", name: str, role: str) -> None:
+    function = find_routine(dictionary, RoutineName("routine", name, ()))
+    if not function.is_temporary:
+        dictionary.access.require_use(role, function.key, "EXECUTE")
+    if function.result != "trigger":
+        raise _invalid(f"function {written_name(name)} must return type trigger")
 
 
 def _check_kind(trigger: Trigger, *, is_view: bool) -> None:

@@ -13,7 +13,7 @@ from exdbsql.schema.model.ddl_actions import SetFiring
 from exdbsql.schema.model.ddl_statements import AlterTrigger, CreateTrigger, DdlStatement, DropTrigger
 from exdbsql.schema.model.expressions import trigger_condition
 from exdbsql.schema.model.routines import RoutineName
-from exdbsql.schema.model.triggers import EVENTS, Event, Firing, Timing, Trigger
+from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, EVENTS, Event, Firing, Timing, Trigger
 from exdbsql.schema.types.token_reader import TokenReader
 
 
@@ -81,7 +81,10 @@ def _read_trigger(reader: TokenReader, *, is_constraint: bool) -> Trigger:
             condition = trigger_condition(reader.slice(start, end))
     if not (reader.accept("execute", "function") or reader.accept("execute", "procedure")):
         raise reader.syntax_error(expected="EXECUTE FUNCTION")
-    function = stored_routine(reader, read_function_parts(reader), RoutineName("function", "", ()))
+    written = read_function_parts(reader)
+    *schema, function = written[0]
+    if function not in BUILT_IN_TRIGGER_FUNCTIONS or schema not in ([], ["pg_catalog"]):
+        function = stored_routine(reader, written, RoutineName("function", "", ()))
     return Trigger(
         *(name, relation, cast(Timing, timing.upper()), events, function, for_each_row, _read_arguments(reader)),
         *(columns, condition, tables.get("old"), tables.get("new"), is_constraint, *timing_of_check),

@@ -190,6 +190,7 @@ class Table:
         on_commit: of a temporary table, which belongs to one session and has the kind LOCAL; None for all others.
         query: the canonical query of a materialized view; None for an ordinary table.
         is_populated: False for a materialized view that was created or refreshed WITH NO DATA.
+        enforces_references: False after DISABLE TRIGGER ALL. Its changes then cause no foreign key checks or actions.
     """
 
     id: int
@@ -203,6 +204,7 @@ class Table:
     on_commit: OnCommit | None = None
     query: str | None = None
     is_populated: bool = True
+    enforces_references: bool = True
 
     @property
     def is_temporary(self) -> bool:

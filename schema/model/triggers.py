@@ -6,6 +6,7 @@ from typing import Final, Literal
 Timing = Literal["BEFORE", "AFTER", "INSTEAD OF"]
 Event = Literal["INSERT", "UPDATE", "DELETE", "TRUNCATE"]
 Firing = Literal["origin", "disabled", "replica", "always"]
+BUILT_IN_TRIGGER_FUNCTIONS: Final = ("suppress_redundant_updates_trigger",)
 EVENTS: Final[tuple[Event, ...]] = ("INSERT", "DELETE", "UPDATE", "TRUNCATE")
 """In the order in which a trigger lists them."""
 
