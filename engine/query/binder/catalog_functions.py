@@ -147,7 +147,7 @@ def _call(binder: ExpressionBinder, node: syntax.Call, overloads: Overloads, res
 def _implementation(context: StatementContext, name: str) -> Any:
     note_names(ALL_NAMES)
     if name in INQUIRIES:
-        inquiry = PrivilegeInquiry(INQUIRIES[name], context.names)
+        inquiry = PrivilegeInquiry(INQUIRIES[name], context.names, _lookups(context))
         return lambda role, target, *rest: inquiry(
             role, target, rest[-1]
         )  # Columns have the privileges of their table.

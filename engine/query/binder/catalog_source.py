@@ -13,15 +13,20 @@ from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.overrides import bind_stored
+from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import shown_text
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 
@@ -69,12 +74,15 @@ class BoundSource(CatalogSource):
                 return True
         return False
 
-    def _parsed(self, text: str, table: Table | None) -> tuple[ExpressionBinder, list[syntax.Expression]]:
+    def _parsed(
+        self, text: str, table: Table | None, aliases: tuple[str, ...] = ()
+    ) -> tuple[ExpressionBinder, list[syntax.Expression]]:
         parsed = parse_statement(f"SELECT {text}")
         context = StatementContext.of(parsed, self.dictionary, ())
         scope = Scope(context)
         if table is not None:
-            scope.add(table_source(table, table.name, context.new_rel()))
+            for alias in aliases or (table.name,):
+                scope.add(table_source(table, alias, context.new_rel()))
         assert isinstance(parsed.tree, syntax.Select)
         nodes = [target.value for target in parsed.tree.targets]
         return ExpressionBinder(context, scope, QueryBinder(context), "a definition"), nodes
@@ -85,6 +93,27 @@ class BoundSource(CatalogSource):
         if len(items) == 1:
             return shown_text(deparse(binder, nodes[0], text, pretty=pretty) if nodes else text, self.names)
         return ", ".join(self.expression_sql(part, table, pretty) for part in items)
+
+    def value_sql(self, text: str, target: SqlType) -> str:
+        base = base_and_domain(target)[0]
+        if not is_pseudo(base) and isinstance(self._parsed(text, None)[1][0], syntax.String | syntax.Null):
+            text = f"{text}::{base}"
+        return self.expression_sql(text, None)
+
+    def condition_sql(self, text: str, relation: str, pretty: bool = False) -> str:
+        binder, (node,) = self._parsed(text, self.tables.get(relation), ("old", "new"))
+        return shown_text(deparse(binder, node, text, pretty=pretty), self.names)
+
+    def body_sql(self, routine: Routine) -> str:
+        if routine.body_form == "atomic":
+            statements = (shown_text(one.text, self.names, query=True) for one in split_statements(routine.body))
+            return "BEGIN ATOMIC\n" + "".join(f" {text};\n" for text in statements) + "END"
+        types = [base_and_domain(self.routine_type(one.type))[0] for one in routine.inputs]
+        columns = tuple(Column(one.name, t) for one, t in zip(routine.inputs, types, strict=True) if one.name)
+        binder, (node,) = self._parsed(routine.body, Table(-1, bare_name(routine.name), TableKind.LOCAL, columns))
+        for slot, t in zip(binder.context.slots, types, strict=False):
+            slot.type = t
+        return f"RETURN {shown_text(deparse(binder, node, routine.body, pretty=False), self.names)}"
 
     def expression_type(self, text: str, table: Table) -> SqlType:
         binder, nodes = bind_stored(self._parsed, text, table)

@@ -4,23 +4,27 @@ An expression with a construct that is not handled here keeps its stored spellin
 """
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.binder import implicit_casts
 from exdbsql.engine.query.binder.casts import declared_type
 from exdbsql.engine.query.binder.catalog_functions import system_type_name
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.functions.conversions import common_type
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.relative_dates import is_relative
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import resolved_calls
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NUMERIC, TEXT, VARCHAR, SqlType, array_of
 from exdbsql.schema.values.session_zone import in_utc
 
@@ -51,10 +55,21 @@ class _Printed(NamedTuple):
 def deparse(binder: ExpressionBinder, node: syntax.Expression, text: str, *, pretty: bool) -> str:
     """The expression `node`, parsed from `text`. Names of objects remain stored names."""
     try:
-        binder.bind(node)  # pg_get_expr accepts any text.
-        return _Printer(binder, pretty).print(node).text
+        calls = routines_called(lambda: binder.bind(node))  # pg_get_expr accepts any text.
+        return _Printer(binder, pretty, calls).print(node).text
     except DatabaseError:
         return text if pretty or not isinstance(node, _PARENTHESIZED) else f"({text})"
+
+
+def routines_called(bind: Callable[[], object]) -> dict[int, Routine]:
+    """The user-defined routines that a binding resolves, by the offsets of their calls."""
+    calls: dict[int, Routine] = {}
+    token = resolved_calls.set(calls)
+    try:
+        bind()
+    finally:
+        resolved_calls.reset(token)
+    return calls
 
 
 def _unprintable() -> NotSupportedError:
@@ -76,14 +91,24 @@ def _constant(text: str, target: SqlType) -> str:
 
 
 class _Printer:
-    def __init__(self, binder: ExpressionBinder, pretty: bool) -> None:
+    def __init__(self, binder: ExpressionBinder, pretty: bool, calls: dict[int, Routine]) -> None:
+        self._calls = calls
         self._binder = binder
         self._pretty = pretty
         self._indent = ""
+        self._in_trigger = len(binder.scope.sources) == 2
 
     def print(self, node: syntax.Expression) -> _Printed:
         """An expression without the cast that its context may add."""
         match node:
+            case syntax.Star(parts=("old" | "new" as row,)) | syntax.ColumnRef(parts=("old" | "new" as row,)) if (
+                self._in_trigger
+            ):
+                return _Printed(f"{row}.*")
+            case syntax.ColumnRef(parts=(row, name)) if self._in_trigger:
+                return _Printed(f"{row}.{quote_name(name)}")
+            case syntax.Parameter():
+                return _Printed(f"${node.number + 1}")
             case syntax.ColumnRef(parts=(*_, name)) if self._binder.scope.sees(name):
                 table = self._binder.scope.sources[0].table
                 is_domain = table is not None and table.id == 0
@@ -108,6 +133,8 @@ class _Printer:
                 return self._subscript(node)
             case syntax.Case():
                 return self._case(node)
+            case syntax.Call() if node.start in self._calls:
+                return self._routine_call(node, self._calls[node.start])
             case syntax.Call():
                 return self._call(node)
             case syntax.Collate():
@@ -318,6 +345,33 @@ class _Printer:
         lines += [f"{self._indent}ELSE {self._as(default, result).text}", f"{outer}END"]
         self._indent = outer
         return _Printed(re.sub(r"(THEN|ELSE|WHEN) (?=\n +CASE)", r"\1", "\n".join(lines)))
+
+    def _routine_call(self, node: syntax.Call, routine: Routine) -> _Printed:
+        inputs, parts, is_variadic = routine.inputs, [], node.is_variadic
+        for at, arg in enumerate(node.args):
+            if isinstance(arg, syntax.NamedArgument):
+                declared = next(one for one in inputs if one.name == arg.name)
+                parts.append(f"{quote_name(arg.name)} => {self._argument(arg.value, declared.type)}")
+            elif inputs[at].mode == "variadic" and not node.is_variadic:
+                parts.append(self._argument(syntax.Array(arg.start, node.args[at:]), inputs[at].type))
+                is_variadic = True
+                break
+            else:
+                parts.append(self._argument(arg, inputs[at].type))
+        if is_variadic:
+            parts[-1] = f"VARIADIC {parts[-1]}"
+        return _Printed(f"{quote_name(routine.name)}({', '.join(parts)})")
+
+    def _argument(self, node: syntax.Expression, declared: str) -> str:
+        target, domain = base_and_domain(routine_type(self._binder.context.dictionary, declared))
+        if is_pseudo(target):
+            return self.print(node).text
+        if isinstance(node, syntax.Array) and target.is_array:
+            return self._array(node, target).text
+        if domain is None:
+            return self._as(node, target).text
+        own = self._as(node, self._type(node) or target)
+        return self.print(node).text if self._has_domain(node) else self._cast(own, domain).text
 
     def _call(self, node: syntax.Call) -> _Printed:
         name, args = node.name, node.args

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.lookups import Lookups
 from exdbsql.engine.query.catalog.system_views import find_system_view
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.schema import sqlstate
@@ -19,7 +20,9 @@ if TYPE_CHECKING:
 CURRENT_USER: Final = Call(NAME, False, "current_user", "txn.given_values.current_user", ())
 _SESSION_USER: Final = Call(NAME, False, "session_user", "txn.given_values.session_user", ())
 
-INQUIRIES: Final = {f"has_{kind}_privilege": kind for kind in ("table", "sequence", "schema", "database")} | {
+INQUIRIES: Final = {
+    f"has_{kind}_privilege": kind for kind in ("table", "sequence", "schema", "database", "function")
+} | {
     "pg_has_role": "role",
     "has_column_privilege": "table",
     "has_any_column_privilege": "table",
@@ -39,7 +42,8 @@ def role_name(access: Access, oid: int) -> str:
 class PrivilegeInquiry:
     """One of the functions in INQUIRIES. Roles and objects are given by name or OID."""
 
-    def __init__(self, kind: str, names: Names) -> None:
+    def __init__(self, kind: str, names: Names, lookups: Lookups) -> None:
+        self._lookups = lookups
         self._kind = kind
         self._names = names
         self._dictionary = dictionary = names.dictionary
@@ -58,7 +62,10 @@ class PrivilegeInquiry:
             )
         if self._kind == "table" and self._is_catalog(target):
             return access.is_superuser(name) or ("SELECT", False) in wanted
-        key = self._object(target)
+        routine = self._lookups.routine(target) if self._kind == "function" else None
+        if routine is not None and routine.key is None:
+            return access.is_superuser(name) or ("EXECUTE", False) in wanted
+        key = routine and routine.key if self._kind == "function" else self._object(target)
         if key is not None and self._kind in ("table", "sequence") and self._names.is_temporary(key.name):
             return True
         return None if key is None else any(access.allows(name, key, one, grantable=option) for one, option in wanted)

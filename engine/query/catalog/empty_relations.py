@@ -51,11 +51,6 @@ LAYOUTS: Final = {
     ),
     "pg_subscription_rel": "srsubid:o srrelid:o srsubstate:c srsublsn",
     "pg_transform": "oid:o trftype:o trflang:o trffromsql:o trftosql:o",
-    "pg_trigger": (
-        "oid:o tgrelid:o tgparentid:o tgname:n tgfoid:o tgtype:s tgenabled:c tgisinternal:b tgconstrrelid:o "
-        "tgconstrindid:o tgconstraint:o tgdeferrable:b tginitdeferred:b tgnargs:s tgattr:v tgargs tgqual tgoldtable:n "
-        "tgnewtable:n"
-    ),
     "pg_ts_config": "oid:o cfgname:n cfgnamespace:o cfgowner:o cfgparser:o",
     "pg_ts_dict": "oid:o dictname:n dictnamespace:o dictowner:o dicttemplate:o dictinitoption",
     "pg_ts_parser": "oid:o prsname:n prsnamespace:o prsstart:o prstoken:o prsend:o prsheadline:o prslextype:o",

@@ -2,10 +2,11 @@
 
 from typing import Any, Final
 
+from exdbsql.engine.query.catalog import standard_routines
 from exdbsql.engine.query.catalog.definitions import column_expression, constraints
 from exdbsql.engine.query.catalog.relations import is_required
-from exdbsql.engine.query.catalog.routines import STANDARD_ROUTINES
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
+from exdbsql.engine.query.catalog.standard_routines import yes
 from exdbsql.schema.model.access import PUBLIC, ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
@@ -13,10 +14,6 @@ from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import NAME, OID, SqlType
 
 _BITS: Final = {"smallint": 16, "integer": 32, "bigint": 64, "real": 24, "double precision": 53}
-
-
-def _yes(value: object) -> str:
-    return "YES" if value else "NO"
 
 
 def _relations(source: CatalogSource) -> list[str]:
@@ -29,7 +26,7 @@ def _tables(source: CatalogSource) -> Rows:
         kind = (
             "VIEW" if name in source.views else "LOCAL TEMPORARY" if source.names.is_temporary(name) else "BASE TABLE"
         )
-        yield *source.full_name(name), kind, _yes(kind != "VIEW"), "NO", *[None] * 6
+        yield *source.full_name(name), kind, yes(kind != "VIEW"), "NO", *[None] * 6
 
 
 def _data_type(t: SqlType) -> tuple[Any, ...]:
@@ -70,13 +67,13 @@ def _columns(source: CatalogSource) -> Rows:
             s = owned.get((name, column.name)) if column.identity else None
             yield (
                 *(*source.full_name(name), column.name, position, column.default and text),
-                *(_yes(not is_required(table, column)), *_data_type(column.type)),
-                *(_yes(column.identity), column.identity and column.identity.value),
+                *(yes(not is_required(table, column)), *_data_type(column.type)),
+                *(yes(column.identity), column.identity and column.identity.value),
                 *("ALWAYS" if column.generated else "NEVER", column.generated and text),
                 *_type_details(source, column.type, column.collation),
                 *(source.full_name(column.domain.name) if column.domain else [None] * 3),
                 *(map(str, (s.start, s.increment, s.maximum, s.minimum)) if s else [None] * 4),
-                *(_yes(s and s.cycle), str(position), _yes(table), "NO"),
+                *(yes(s and s.cycle), str(position), yes(table), "NO"),
                 *_rare_details(source, column.collation),
             )
 
@@ -89,8 +86,8 @@ def _table_constraints(source: CatalogSource) -> Rows:
         else:
             unique = "PRIMARY KEY" if one == table.declared_primary_key else "UNIQUE"
             kind = unique if isinstance(one, UniqueKey) else "FOREIGN KEY"
-            distinct = _yes(not one.nulls_not_distinct) if isinstance(one, UniqueKey) and kind == "UNIQUE" else None
-            yield *names, kind, _yes(one.deferrable), _yes(one.initially_deferred), "YES", distinct
+            distinct = yes(not one.nulls_not_distinct) if isinstance(one, UniqueKey) and kind == "UNIQUE" else None
+            yield *names, kind, yes(one.deferrable), yes(one.initially_deferred), "YES", distinct
 
 
 def _key_column_usage(source: CatalogSource) -> Rows:
@@ -134,8 +131,10 @@ def _check_constraints(source: CatalogSource) -> Rows:
 
 
 def _views(source: CatalogSource) -> Rows:
+    replaced = {(one.relation, event) for one in source.triggers if one.timing == "INSTEAD OF" for event in one.events}
     for name in source.views:
-        yield *source.full_name(name), source.query_sql(name), "NONE", *["NO"] * 5
+        flags = (yes((name, event) in replaced) for event in ("UPDATE", "DELETE", "INSERT"))
+        yield *source.full_name(name), source.query_sql(name), "NONE", "NO", "NO", *flags
 
 
 def _sequences(source: CatalogSource) -> Rows:
@@ -146,7 +145,7 @@ def _sequences(source: CatalogSource) -> Rows:
             *source.full_name(name),
             *(s.type.name, _BITS[s.type.name], 2, 0),
             *map(str, (s.start, s.minimum, s.maximum, s.increment)),
-            _yes(s.cycle),
+            yes(s.cycle),
         )
 
 
@@ -170,7 +169,7 @@ def _table_privileges(source: CatalogSource) -> Rows:
     for name in _relations(source):
         owner, grants = source.access.acl(ObjectKey("view" if name in source.views else "table", name))
         for grantee, privilege, grantor, grantable in () if source.names.is_temporary(name) else sorted(grants):
-            flags = _yes(grantable or grantee == owner), _yes(privilege == "SELECT")
+            flags = yes(grantable or grantee == owner), yes(privilege == "SELECT")
             yield grantor, "PUBLIC" if grantee == PUBLIC else grantee, *source.full_name(name), privilege, *flags
 
 
@@ -235,11 +234,5 @@ RELATIONS: Final = {
         f"interval_type collation_name udt_catalog udt_schema udt_name dtd_identifier {_RARE_DETAILS}",
         _domains,
     ),
-    "triggers": SystemView(
-        "trigger_catalog trigger_schema trigger_name event_manipulation event_object_catalog event_object_schema "
-        "event_object_table action_order action_condition action_statement action_orientation action_timing "
-        "action_reference_old_table action_reference_new_table action_reference_old_row action_reference_new_row "
-        "created"
-    ),
-    "routines": STANDARD_ROUTINES,
+    **standard_routines.RELATIONS,
 }

@@ -1,13 +1,13 @@
 """Implements the system information functions that look up objects by name or OID."""
 
 import re
-from collections import Counter
 from collections.abc import Callable, Mapping
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import chain
-from typing import Any
+from typing import Any, TypeVar
 
-from exdbsql.engine.query.catalog import definitions, index_properties, oids, roles, routines, sizes, types
+from exdbsql.engine.query.catalog import definitions, index_properties, oids, roles, sizes, triggers, types
+from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.schema import sqlstate
@@ -19,6 +19,8 @@ from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import parse_declared_type
 from exdbsql.schema.values.array import Array
+
+_T = TypeVar("_T")
 
 
 class Lookups:
@@ -80,14 +82,13 @@ class Lookups:
         if has_arguments and not (opening and arguments.endswith(")")):
             message = f'expected an argument list in "{text}"'
             raise DataError(message, sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
-        *schema, name = split_identifiers(written if has_arguments else text)
-        wanted = [self._type_oid(one) for one in re.findall(r"(?:[^,(]|\([^)]*\))+", arguments[:-1].strip())]
-        found = [
-            oid
-            for oid, one in routines.routines()
-            if one.name == name and (not has_arguments or wanted == list(map(oids.built_in_type_oid, one.args)))
-        ]
-        if not found or schema not in ([], ["pg_catalog"]):
+        parts = split_identifiers(written if has_arguments else text)
+        if len(parts) > 1 and not self._names.has_schema(parts[-2]):
+            raise missing_schema(parts[-2])
+        written_types = re.findall(r'(?:"[^"]*"|\([^)]*\)|[^,(])+', arguments[:-1].strip()) if has_arguments else ()
+        wanted, known = [self._type_oid(one.strip()) for one in written_types], self._procedures
+        found = [one.oid for one in known.named(parts) if not has_arguments or wanted == known.input_oids(one)]
+        if not found:
             raise ProgrammingError(f'function "{text}" does not exist', sqlstate=sqlstate.UNDEFINED_FUNCTION)
         if len(found) > 1:
             raise ProgrammingError(f'more than one function named "{text}"', sqlstate="42725")
@@ -104,6 +105,9 @@ class Lookups:
 
     def name(self, kind: str, oid: int) -> str:
         """Print a value of an object identifier type."""
+        if kind in ("regproc", "regprocedure"):
+            show = self._procedures.short_name if kind == "regproc" else self._procedures.signature
+            return self._of_routine(oid, show) or str(oid or "-")
         if kind not in self._shown:
             self._shown[kind] = self._all_names(kind)
         return self._shown[kind].get(oid) or str(oid or "-")
@@ -111,11 +115,6 @@ class Lookups:
     def _all_names(self, kind: str) -> Mapping[int, str]:
         if kind == "regtype":
             return self._type_names
-        if kind == "regprocedure":
-            return {oid: f"{quote_name(one.name)}({','.join(one.args)})" for oid, one in routines.routines()}
-        if kind == "regproc":
-            counts = Counter(one.name for _, one in routines.routines())
-            return {oid: "pg_catalog." * (counts[f.name] > 1) + quote_name(f.name) for oid, f in routines.routines()}
         if kind == "regrole":
             return {role.id: quote_name(name) for name, role in self._source.access.roles.items()}
         if kind == "regnamespace":
@@ -135,6 +134,18 @@ class Lookups:
     @cached_property
     def _descriptions(self) -> dict[tuple[int, str, int], str]:
         return descriptions(self._source)
+
+    @cached_property
+    def _procedures(self) -> Procedures:
+        return Procedures(self._source)
+
+    @cached_property
+    def _triggers(self) -> dict[int, triggers.ListedTrigger]:
+        return {one.oid: one for one in triggers.all_triggers(self._source, self._procedures)}
+
+    def _of_routine(self, oid: int, describe: Callable[[Procedure], _T]) -> _T | None:
+        found = self._procedures.by_oid.get(oid)
+        return None if found is None else describe(found)
 
     def _relation(self, relation: int | str) -> str:
         return self._source.relations.get(self.oid("regclass", relation) if isinstance(relation, str) else relation, "")
@@ -165,7 +176,50 @@ class Lookups:
     def pg_get_constraintdef(self, oid: int, pretty: bool = False) -> str | None:
         """The definition of a constraint."""
         found = self._constraints.get(oid)
-        return None if found is None else definitions.constraint_sql(self._source, *found, pretty)
+        if found is not None:
+            return definitions.constraint_sql(self._source, *found, pretty)
+        for one in self._source.triggers:
+            if one.is_constraint and oid == oids.constraint_oid(one.relation, one.name):
+                return "TRIGGER" + " DEFERRABLE" * one.is_deferrable + " INITIALLY DEFERRED" * one.is_initially_deferred
+        return None
+
+    def pg_get_triggerdef(self, oid: int, pretty: bool = False) -> str | None:
+        """The definition of a trigger."""
+        found = self._triggers.get(oid)
+        return None if found is None else triggers.trigger_sql(self._source, self._procedures, found, pretty)
+
+    def pg_get_functiondef(self, oid: int) -> str | None:
+        """The definition of a function or procedure."""
+        return self._of_routine(oid, self._procedures.definition_sql)
+
+    def pg_get_function_arguments(self, oid: int) -> str | None:
+        """The arguments of a routine, with their defaults."""
+        return self._of_routine(oid, self._procedures.arguments_sql)
+
+    def pg_get_function_identity_arguments(self, oid: int) -> str | None:
+        """The arguments of a routine, without their defaults."""
+        return self._of_routine(oid, partial(self._procedures.arguments_sql, defaults=False))
+
+    def pg_get_function_arg_default(self, oid: int, number: int) -> str | None:
+        """The default of an argument. Output arguments count too."""
+        arguments = self._of_routine(oid, lambda one: one.routine.arguments) or ()
+        return self._procedures.default_sql(arguments[number - 1]) if 0 < number <= len(arguments) else None
+
+    def pg_get_function_result(self, oid: int) -> str | None:
+        """The result type of a function."""
+        return self._of_routine(oid, self._procedures.result_sql)
+
+    def pg_get_function_sqlbody(self, oid: int) -> str | None:
+        """The RETURN or BEGIN ATOMIC of a routine."""
+        return self._of_routine(oid, self._procedures.body_sql)
+
+    def pg_function_is_visible(self, oid: int) -> bool | None:
+        """Whether the search path finds a routine."""
+        return self._of_routine(oid, lambda one: one in self._procedures.named((one.name,)))
+
+    def routine(self, routine: int | str) -> Procedure | None:
+        """The routine with an OID or a signature."""
+        return self._procedures.by_oid.get(self.oid("regprocedure", routine) if isinstance(routine, str) else routine)
 
     def pg_get_viewdef(self, view: int | str, pretty: int = False) -> str | None:
         """The query of a view, on one line."""
@@ -174,7 +228,9 @@ class Lookups:
 
     def obj_description(self, oid: int, catalog: str | None = None) -> str | None:
         """The comment on an object."""
-        catalogs = [catalog] if catalog else ["pg_class", "pg_type", "pg_constraint", "pg_namespace"]
+        catalogs = (
+            [catalog] if catalog else ["pg_class", "pg_type", "pg_constraint", "pg_namespace", "pg_proc", "pg_trigger"]
+        )
         return next(filter(None, (self._descriptions.get((oid, one, 0)) for one in catalogs)), None)
 
     shobj_description = obj_description

@@ -10,6 +10,7 @@ from typing import Final
 from zlib import crc32
 
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.interval_fields import FIELDS
@@ -45,6 +46,14 @@ CATALOGS: Final = {
     "pg_stat_database": 12266, "pg_timezone_names": 12126,
 }  # fmt: skip
 OWNER: Final = 10
+LANGUAGES: Final = {
+    "internal": (12, "built-in functions"),
+    "c": (13, "dynamically-loaded C functions"),
+    "sql": (14, "SQL-language functions"),
+    "plpgsql": (13563, "PL/pgSQL procedural language"),
+}
+"""The OID and the comment of each language."""
+PLPGSQL_EXTENSION: Final = 13559
 _BITS: Final = {"year": 2, "month": 1, "day": 3, "hour": 10, "minute": 11, "second": 12}
 _ALL_FIELDS: Final = 0x7FFF
 _FULL_PRECISION: Final = 0xFFFF
@@ -66,6 +75,16 @@ def class_oid(name: str) -> int:
 def constraint_oid(owner: str, name: str) -> int:
     """The OID of a constraint of a table or domain."""
     return oid_of("constraint", f"{owner}.{bare_name(name)}")
+
+
+def routine_oid(routine: Routine) -> int:
+    """The OID of a user-defined routine."""
+    return oid_of("routine", routine.key.name)
+
+
+def trigger_oid(relation: str, name: str) -> int:
+    """The OID of a trigger."""
+    return oid_of("trigger", f"{relation}\0{name}")
 
 
 def namespace_oid(name: str) -> int:

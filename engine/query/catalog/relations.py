@@ -32,7 +32,8 @@ def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, colu
         reltype=oids.row_type_oids(name)[0] if kind in "rmv" else 0,
         relowner=roles.owner_id(source.access, key), relam={"r": 2, "m": 2, "i": oids.BTREE}.get(kind, 0),
         relfilenode=class_oid(name), reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
-        relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relreplident="d" if kind in "rm" else "n",
+        relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relhastriggers=name in source.triggered_relations,
+        relreplident="d" if kind in "rm" else "n",
         relacl=None if kind == "i" or is_temporary else roles.acl_items(source.access, key),
     )  # fmt: skip
 
@@ -41,8 +42,7 @@ def _classes(source: CatalogSource) -> Rows:
     for name, table in source.tables.items():
         key, indexes = ObjectKey("table", name), source.table_indexes[name]
         yield _class_row(source, key, name, "r" if table.query is None else "m", len(table.columns)) | row(
-            relhasindex=bool(indexes), relchecks=len(table.checks), relhastriggers=name in source.linked_tables,
-            relispopulated=table.is_populated,
+            relhasindex=bool(indexes), relchecks=len(table.checks), relispopulated=table.is_populated,
         )  # fmt: skip
         for index in indexes:
             yield _class_row(source, key, index.name, "i", len(index.columns) + len(index.include))
@@ -144,6 +144,13 @@ def _constraints(source: CatalogSource) -> Rows:
     for oid, domain, check in domain_constraints(source):
         own = row(contypid=oids.oid_of("type", domain.name), convalidated=check.is_valid, conbin=check.expression)
         yield _constraint_row(source, oid, domain.name, check.name) | own
+    for trigger in source.triggers:
+        if trigger.is_constraint:
+            oid = oids.constraint_oid(trigger.relation, trigger.name)
+            yield _constraint_row(source, oid, trigger.relation, trigger.name) | row(
+                contype="t", conrelid=class_oid(trigger.relation), condeferrable=trigger.is_deferrable,
+                condeferred=trigger.is_initially_deferred, connoinherit=True,
+            )  # fmt: skip
     for oid, table, one in constraints(source):
         common = _constraint_row(source, oid, table.name, one.name) | row(conrelid=class_oid(table.name))
         if isinstance(one, Check):
@@ -168,6 +175,10 @@ def _constraints(source: CatalogSource) -> Rows:
 def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
     """All comments, by the object's OID, its catalog and a column number."""
     found = {(oids.namespace_oid("public"), "pg_namespace", 0): "standard public schema"}
+    found |= {(oid, "pg_language", 0): text for oid, text in oids.LANGUAGES.values()}
+    found[oids.PLPGSQL_EXTENSION, "pg_extension", 0] = oids.LANGUAGES["plpgsql"][1]
+    found |= {(oids.routine_oid(one), "pg_proc", 0): one.comment for one in source.routines if one.comment}
+    found |= {(oids.trigger_oid(t.relation, t.name), "pg_trigger", 0): t.comment for t in source.triggers if t.comment}
     for key, text in source.dictionary.comments.items():
         if key.kind == "DATABASE":
             found[oids.database_oid(key.name), "pg_database", 0] = text

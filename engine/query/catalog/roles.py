@@ -15,11 +15,12 @@ from exdbsql.schema.values.array import Array
 
 _LETTERS: Final = {
     "INSERT": "a", "SELECT": "r", "UPDATE": "w", "DELETE": "d", "TRUNCATE": "D", "REFERENCES": "x", "TRIGGER": "t",
-    "USAGE": "U", "CREATE": "C", "TEMPORARY": "T", "CONNECT": "c",
+    "EXECUTE": "X", "USAGE": "U", "CREATE": "C", "TEMPORARY": "T", "CONNECT": "c",
 }  # fmt: skip
-_KINDS: Final = {"r": "table", "s": "sequence", "T": "type", "n": "schema", "d": "database"}
+_KINDS: Final = {"r": "table", "s": "sequence", "T": "type", "n": "schema", "d": "database", "f": "function"}
+_DEFAULT_KINDS: Final = {"table": "r", "sequence": "S", "function": "f", "type": "T", "schema": "n"}
 _WITHOUT_GRANTS: Final = {
-    "f": ("X", "X"), "l": ("U", "U"), "F": ("", "U"), "S": ("", "U"), "t": ("", "C"), "L": ("", "rw"), "p": ("", "sA"),
+    "l": ("U", "U"), "F": ("", "U"), "S": ("", "U"), "t": ("", "C"), "L": ("", "rw"), "p": ("", "sA"),
 }  # fmt: skip
 """For the kinds of object that GRANT does not know: the letters of PUBLIC and of the owner."""
 _HIDDEN: Final = "********"
@@ -122,7 +123,7 @@ def _defaults(source: CatalogSource) -> Rows:
         if key.schema and not source.names.in_database(key.schema):
             continue
         scope = source.access.roles[key.role].id, oids.namespace_oid(bare_name(key.schema)) if key.schema else 0
-        yield oids.oid_of("default_acl", ".".join(key)), *scope, "r" if key.kind == "table" else "S", _items(grants)
+        yield oids.oid_of("default_acl", ".".join(key)), *scope, _DEFAULT_KINDS[key.kind], _items(grants)
 
 
 def _settings(source: CatalogSource) -> Rows:

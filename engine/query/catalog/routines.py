@@ -1,29 +1,25 @@
-"""Builds the catalogs of functions, operators, casts, languages and extensions from the registry."""
+"""Builds the catalogs of functions, operators, casts, languages and extensions from the registry and the dictionary."""
 
-from collections.abc import Iterator
 from typing import Final
 
-from exdbsql.engine.query.catalog import oids
-from exdbsql.engine.query.catalog.oids import OWNER, built_in_type_oid
+from exdbsql.engine.query.catalog import oids, roles
+from exdbsql.engine.query.catalog.oids import LANGUAGES, OWNER, built_in_type_oid
+from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
 from exdbsql.engine.query.catalog.types import ORDERED_TYPES, operator_class_oid
 from exdbsql.engine.query.functions.catalog_functions import EXTENSIONS
 from exdbsql.engine.query.functions.described import COMPARISONS
-from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
-from exdbsql.schema.types.registry import TYPES
+from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
 
 _PG_CATALOG: Final = oids.NAMESPACES["pg_catalog"]
-_INTERNAL: Final = 12
+_MODES: Final = {"in": "i", "out": "o", "inout": "b", "variadic": "v", "table": "t"}
+_MODIFICATIONS: Final = {"read_only": "r", "shareable": "s", "read_write": "w"}
+_ELEMENTS: Final = {"anyarray": "anyelement", "anycompatiblearray": "anycompatible"}
 _FIRST_OID: Final = 10000
 """For the rows of pg_cast and pg_amop, to which nothing refers."""
 _COMMUTATORS: Final = {"=": "=", "<>": "<>", "<": ">", ">": "<", "<=": ">=", ">=": "<="}
 _NEGATORS: Final = {"=": "<>", "<>": "=", "<": ">=", ">=": "<", ">": "<=", "<=": ">"}
 _STRATEGIES: Final = ("<", "<=", "=", ">=", ">")
-
-
-def routines() -> Iterator[tuple[int, Signature]]:
-    """The functions, aggregates and window functions with their OIDs."""
-    return ((oid, one) for oid, one in REGISTRY.signatures.items() if one.kind is not RoutineKind.OPERATOR)
 
 
 def _operator_oids() -> dict[tuple[str, ...], int]:
@@ -32,24 +28,54 @@ def _operator_oids() -> dict[tuple[str, ...], int]:
 
 
 def _procedures(source: CatalogSource) -> Rows:
-    for oid, one in routines():
-        args = list(map(built_in_type_oid, one.args))
+    procedures = Procedures(source)
+    for one in procedures.by_oid.values():
+        routine, inputs = one.routine, procedures.input_oids(one)
+        modes, names = [_MODES[a.mode] for a in routine.arguments], [a.name for a in routine.arguments]
+        has_modes = one.key is not None and any(mode != "i" for mode in modes)
+        defaults = [argument.default for argument in routine.arguments if argument.default]
         yield row(
-            oid=oid, proname=one.name, pronamespace=_PG_CATALOG, proowner=OWNER, prolang=_INTERNAL, procost=1.0,
-            prorows=1000.0 * one.returns_set, provariadic=args[-1] if one.variadic else 0, prosupport="-",
-            prokind=one.kind.value, proisstrict=one.strict, proretset=one.returns_set, provolatile=one.volatility,
-            proparallel="u" if one.volatility == "v" else "s", pronargs=len(args),
-            prorettype=built_in_type_oid(one.result), proargtypes=array(args), prosrc=one.name,
+            oid=one.oid, proname=one.name, pronamespace=oids.namespace_oid(one.schema),
+            proowner=roles.owner_id(source.access, one.key) if one.key else OWNER, prolang=LANGUAGES[one.language][0],
+            procost=1.0 if one.kind == "a" else routine.cost, prorows=routine.rows,
+            provariadic=_element_oid(source, one, inputs[-1]) if "v" in modes else 0, prokind=one.kind,
+            prosecdef=routine.is_security_definer, proleakproof=routine.is_leakproof, proisstrict=routine.is_strict,
+            proretset=routine.returns_set, provolatile="i" if one.kind == "a" else routine.volatility[0],
+            proparallel=routine.parallel[0], pronargs=len(inputs), pronargdefaults=len(defaults),
+            prorettype=procedures.type_oid(one, routine.result), proargtypes=array(inputs),
+            proallargtypes=array(procedures.type_oid(one, a.type) for a in routine.arguments) if has_modes else None,
+            proargmodes=array(modes) if has_modes else None, proargnames=array(names) if any(names) else None,
+            proargdefaults=", ".join(defaults) or None, prosrc=one.source_text,
+            prosqlbody=None if routine.body_form == "string" else routine.body,
+            proconfig=array(map("=".join, one.settings)) or None,
+            proacl=one.key and roles.acl_items(source.access, one.key),
         )  # fmt: skip
 
 
+def _element_oid(source: CatalogSource, one: Procedure, variadic: int) -> int:
+    """The type of each value of a VARIADIC argument."""
+    if one.key is None:
+        return variadic
+    t = source.routine_type(one.routine.inputs[-1].type)
+    return oids.type_oid(t.element) if t.element else built_in_type_oid(_ELEMENTS.get(t.name, t.name))
+
+
 def _aggregates(source: CatalogSource) -> Rows:
-    for oid, one in routines():
+    common = row(aggkind="n", aggfinalmodify="r", aggmfinalmodify="r")
+    for oid, one in REGISTRY.signatures.items():
         if one.kind is RoutineKind.AGGREGATE:
-            is_ordered = one.direct_args > 0 or one.name == "mode"
-            yield row(
-                aggfnoid=oid, aggkind="o" if is_ordered else "n", aggnumdirectargs=one.direct_args, aggfinalmodify="r",
-                aggmfinalmodify="r", aggtranstype=built_in_type_oid("internal"),
+            yield common | row(
+                aggfnoid=oid, aggkind="o" if one.direct_args or one.name == "mode" else "n",
+                aggnumdirectargs=one.direct_args, aggtranstype=built_in_type_oid("internal"),
+            )  # fmt: skip
+    procedures = Procedures(source)
+    for own in procedures.own:
+        if (options := own.routine.aggregation) is not None:
+            step, final, combine = (procedures.short_name(f) if f else "-" for f in procedures.support_functions(own))
+            yield common | row(
+                aggfnoid=own.oid, aggtransfn=step, aggfinalfn=final, aggfinalextra=options.final_extra,
+                aggtranstype=procedures.type_oid(own, options.state_type), agginitval=options.initial,
+                aggcombinefn=combine, aggfinalmodify=_MODIFICATIONS[options.final_modify], aggtransspace=options.state_size,
             )  # fmt: skip
 
 
@@ -82,22 +108,11 @@ def _casts(source: CatalogSource) -> Rows:
         yield oid, *types, 0, cast.context.value, "b" if is_relabeling else "f"
 
 
-def _standard_routines(source: CatalogSource) -> Rows:
-    database = source.database_name(source.names.path.database)
-    for oid, one in routines():
-        result = TYPES.by_name[one.result.removesuffix("[]")].short_name
-        is_array = one.result.endswith("[]")
-        yield (
-            *(database, "pg_catalog", f"{one.name}_{oid}", database, "pg_catalog", one.name),
-            *("FUNCTION" if one.kind is RoutineKind.FUNCTION else None, "ARRAY" if is_array else one.result),
-            *("pg_catalog", "_" * is_array + result, "EXTERNAL", one.name, "INTERNAL"),
-            *("YES" if one.volatility == "i" else "NO", "INVOKER"),
-        )
-
-
 def _languages(source: CatalogSource) -> Rows:
-    for oid, name in ((_INTERNAL, "internal"), (13, "c"), (14, "sql"), (13563, "plpgsql")):
-        yield oid, name, OWNER, name == "plpgsql", name.endswith("sql"), 0, 0, 0, None
+    functions = {one.name: oid for oid, one in REGISTRY.signatures.items()}
+    for name, (oid, _) in LANGUAGES.items():
+        handlers = (functions.get(f"{name}_{role}", 0) for role in ("call_handler", "inline_handler", "validator"))
+        yield oid, name, OWNER, name == "plpgsql", name.endswith("sql"), *handlers, None
 
 
 RELATIONS: Final = {
@@ -132,7 +147,7 @@ RELATIONS: Final = {
     ),
     "pg_extension": SystemView(
         "oid:o extname:n extowner:o extnamespace:o extrelocatable:b extversion extconfig:O extcondition:T",
-        lambda _: [(13559, "plpgsql", OWNER, _PG_CATALOG, False, "1.0", None, None)],
+        lambda _: [(oids.PLPGSQL_EXTENSION, "plpgsql", OWNER, _PG_CATALOG, False, "1.0", None, None)],
     ),
     "pg_available_extensions": SystemView(
         "name:n default_version installed_version comment",
@@ -145,9 +160,3 @@ RELATIONS: Final = {
         ],
     ),
 }
-STANDARD_ROUTINES: Final = SystemView(
-    "specific_catalog specific_schema specific_name routine_catalog routine_schema routine_name routine_type data_type "
-    "type_udt_schema type_udt_name routine_body routine_definition external_language is_deterministic security_type",
-    _standard_routines,
-)
-"""``information_schema.routines``."""

@@ -7,13 +7,17 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Table
+from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, OIDVECTOR
 from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.pseudo_types import parse_routine_type
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
+    BYTEA,
     INTEGER,
     NAME,
     OID,
@@ -34,7 +38,7 @@ Rows = Iterable[Row]
 _KINDS: Final = {
     "": TEXT, "n": NAME, "c": CHAR, "o": OID, "p": REGPROC, "l": BIGINT, "i": INTEGER, "s": SMALLINT, "b": BOOLEAN,
     "f": REAL, "t": TIMESTAMPTZ, "S": array_of(SMALLINT), "O": array_of(OID), "T": array_of(TEXT), "N": array_of(NAME),
-    "v": INT2VECTOR, "V": OIDVECTOR, "F": array_of(REAL),
+    "v": INT2VECTOR, "V": OIDVECTOR, "F": array_of(REAL), "y": BYTEA,
 }  # fmt: skip
 _OMITTED: Final = {BOOLEAN: False, REGPROC: "-"}
 
@@ -51,6 +55,7 @@ class CatalogSource(ABC):
         self.sequences = self._own(dictionary.sequences)
         self.types = self._own(dictionary.types)
         self.domains = {name: t for name, t in self.types.items() if isinstance(t, Domain)}
+        self._routine_types: dict[str, SqlType] = {}
 
     def _own(self, objects: Mapping[str, _T]) -> dict[str, _T]:
         return {name: objects[name] for name in sorted(objects) if self.names.in_database(name)}
@@ -78,6 +83,34 @@ class CatalogSource(ABC):
     @abstractmethod
     def query_sql(self, name: str) -> str:
         """The query of a view or materialized view, with a semicolon."""
+
+    @abstractmethod
+    def value_sql(self, text: str, target: SqlType) -> str:
+        """Like `expression_sql`, for a value that is assigned to a type."""
+
+    @abstractmethod
+    def condition_sql(self, text: str, relation: str, pretty: bool = False) -> str:
+        """Like `expression_sql`, for the WHEN of a trigger."""
+
+    @abstractmethod
+    def body_sql(self, routine: Routine) -> str:
+        """The RETURN or BEGIN ATOMIC of a routine."""
+
+    def routine_type(self, text: str) -> SqlType:
+        """A type in the definition of a routine."""
+        if text not in self._routine_types:
+            self._routine_types[text] = parse_routine_type(text, Names(self.dictionary, STORED_PATH).types)
+        return self._routine_types[text]
+
+    @cached_property
+    def routines(self) -> list[Routine]:
+        """The user-defined routines."""
+        return [one for overloads in self._own(self.dictionary.routines).values() for one in overloads]
+
+    @cached_property
+    def triggers(self) -> list[Trigger]:
+        """The triggers, ordered by relation and name."""
+        return [one for triggers in self._own(self.dictionary.triggers).values() for one in triggers]
 
     def columns(self, name: str) -> tuple[Column, ...]:
         """The columns of a table or view."""
@@ -118,13 +151,15 @@ class CatalogSource(ABC):
     def namespaces(self) -> dict[str, int]:
         """The OIDs of all schemas, by name."""
         temporary = any(map(self.names.is_temporary, (*self.tables, *self.views, *self.sequences)))
+        temporary |= any(one.is_temporary for one in self.routines)
         names = ["pg_catalog", *self.names.schemas, "information_schema", *[TEMPORARY_SCHEMA] * temporary]
         return {name: oids.namespace_oid(name) for name in names}
 
     @cached_property
-    def linked_tables(self) -> set[str]:
-        """The tables at either end of a foreign key."""
-        return {name for t in self.tables.values() for key in t.foreign_keys for name in (t.name, key.parent)}
+    def triggered_relations(self) -> set[str]:
+        """The relations that have a trigger or are at either end of a foreign key."""
+        linked = {name for t in self.tables.values() for key in t.foreign_keys for name in (t.name, key.parent)}
+        return linked | {one.relation for one in self.triggers}
 
     def referenced_index(self, key: ForeignKey) -> IndexDef | None:
         """The unique index that a foreign key refers to."""

@@ -3,7 +3,16 @@
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog import dependencies, information_schema, relations, roles, routines, statistics, types
+from exdbsql.engine.query.catalog import (
+    dependencies,
+    information_schema,
+    relations,
+    roles,
+    routines,
+    statistics,
+    triggers,
+    types,
+)
 from exdbsql.engine.query.catalog.definitions import index_sql
 from exdbsql.engine.query.catalog.empty_relations import LAYOUTS
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
@@ -26,7 +35,7 @@ def _owned(source: CatalogSource, kind: str, name: str) -> tuple[str, str, str]:
 def _tables(source: CatalogSource) -> Rows:
     for name, table in source.tables.items():
         if table.query is None:
-            flags = bool(source.table_indexes[name]), False, name in source.linked_tables, False
+            flags = bool(source.table_indexes[name]), False, name in source.triggered_relations, False
             yield *_owned(source, "table", name), None, *flags
 
 
@@ -66,6 +75,7 @@ PG_CATALOG: Final = {
     **types.RELATIONS,
     **roles.RELATIONS,
     **routines.RELATIONS,
+    **triggers.RELATIONS,
     **statistics.RELATIONS,
     **dependencies.RELATIONS,
     "pg_tables": SystemView(

@@ -3,19 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
-from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.txn.session_sequences import SessionSettings
-from exdbsql.schema.base.identifiers import NOT_A_NAME, quote_name
+from exdbsql.schema.base.identifiers import NOT_A_NAME
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
@@ -110,40 +108,6 @@ def _size_in_bytes(text: str) -> int:
     return size
 
 
-def _arguments(routine: Signature) -> str:
-    return ", ".join([*routine.args[:-1], *("VARIADIC " * routine.variadic + last for last in routine.args[-1:])])
-
-
-def _result(routine: Signature) -> str:
-    return "SETOF " * routine.returns_set + routine.result
-
-
-def _definition(routine: Signature) -> str:
-    if routine.kind is RoutineKind.AGGREGATE:
-        raise ProgrammingError(f'"{routine.name}" is an aggregate function', sqlstate="42809")
-    options = {"i": " IMMUTABLE", "s": " STABLE", "v": " VOLATILE"}[routine.volatility] + " STRICT" * routine.strict
-    head = f"CREATE OR REPLACE FUNCTION pg_catalog.{quote_name(routine.name)}({_arguments(routine)})"
-    return (
-        f"{head}\n RETURNS {_result(routine)}\n LANGUAGE internal\n{options}\nAS $function${routine.name}$function$\n"
-    )
-
-
-def _of_routine(describe: Callable[[Signature], str]) -> Callable[[int], str | None]:
-    def call(oid: int) -> str | None:
-        routine = REGISTRY.signatures.get(oid)
-        return None if routine is None or routine.kind is RoutineKind.OPERATOR else describe(routine)
-
-    return call
-
-
-_DESCRIPTIONS: Final = {
-    "pg_get_functiondef": _definition,
-    "pg_get_function_result": _result,
-    "pg_get_function_arguments": _arguments,
-    "pg_get_function_identity_arguments": _arguments,
-}
-
-
 def _functions() -> list[Function]:
     made = [
         _function(name, (BIGINT,), BOOLEAN, "({0} is not None)")
@@ -153,7 +117,6 @@ def _functions() -> list[Function]:
                 "pg_conversion_is_visible",
                 "pg_statistics_obj_is_visible",
                 "pg_ts_config_is_visible",
-                "pg_function_is_visible",
                 "pg_collation_is_visible",
             ),
             "pg_opclass_is_visible",
@@ -172,12 +135,6 @@ def _functions() -> list[Function]:
                 names=(("setting", _setting),),
             )
         )
-        made.append(_function("pg_get_triggerdef", (BIGINT, *more), TEXT, "None", nullable=True))
-    for name in ("pg_get_partkeydef", "pg_get_function_sqlbody"):
-        made.append(_function(name, (BIGINT,), TEXT, "None", nullable=True))
-    for name, describe in _DESCRIPTIONS.items():
-        names = ((name, _of_routine(describe)),)
-        made.append(_function(name, (BIGINT,), TEXT, f"{name}({{0}})", nullable=True, names=names))
     made += [
         _function(
             "set_config",
@@ -187,6 +144,7 @@ def _functions() -> list[Function]:
             strict=False,
             names=(("set_config", _set_config),),
         ),
+        _function("pg_get_partkeydef", (BIGINT,), TEXT, "None", nullable=True),
         _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),
         _function("pg_char_to_encoding", (TEXT,), INTEGER, "(6 if {0}.upper() in ('UTF8', 'UTF-8') else -1)"),
         _function("getdatabaseencoding", (), TEXT, "'UTF8'"),

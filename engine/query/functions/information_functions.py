@@ -8,6 +8,7 @@ from itertools import product
 from typing import Final
 
 from exdbsql.engine.query.functions.registry import Module, Signature
+from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, OID, TEXT, SqlType, array_of
 
 Overloads = tuple[tuple[SqlType, ...], ...]
@@ -22,6 +23,11 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "pg_get_indexdef": (((OID,), (OID, INTEGER, BOOLEAN)), TEXT),
     "pg_get_constraintdef": (((OID,), (OID, BOOLEAN)), TEXT),
     "pg_get_viewdef": ((*_RELATION, (TEXT, BOOLEAN), (OID, BOOLEAN), (OID, INTEGER)), TEXT),
+    "pg_get_triggerdef": (((OID,), (OID, BOOLEAN)), TEXT),
+    "pg_get_functiondef": (((OID,),), TEXT),
+    **{f"pg_get_function_{of}": (((OID,),), TEXT) for of in ("arguments", "identity_arguments", "result", "sqlbody")},
+    "pg_get_function_arg_default": (((OID, INTEGER),), TEXT),
+    "pg_function_is_visible": (((OID,),), BOOLEAN),
     "obj_description": (((OID,), (OID, TEXT)), TEXT),
     "shobj_description": (((OID, TEXT),), TEXT),
     "col_description": (((OID, INTEGER),), TEXT),
@@ -33,7 +39,7 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "acldefault": (((TEXT, OID),), array_of(TEXT)),
     "pg_relation_size": ((*_RELATION, (TEXT, TEXT), (OID, TEXT)), BIGINT),
     **{f"pg_{of}_size": (_RELATION, BIGINT) for of in ("table", "total_relation", "database")},
-    **{f"has_{of}_privilege": (_PRIVILEGE, BOOLEAN) for of in ("table", "sequence", "schema", "database")},
+    **{f"has_{of}_privilege": (_PRIVILEGE, BOOLEAN) for of in ("table", "sequence", "schema", "database", "function")},
     "pg_has_role": (_PRIVILEGE, BOOLEAN),
     "has_any_column_privilege": (_PRIVILEGE, BOOLEAN),
     "has_column_privilege": (tuple((*a[:2], column, TEXT) for a in _PRIVILEGE for column in (TEXT, INTEGER)), BOOLEAN),
@@ -50,6 +56,18 @@ def _declared() -> Iterator[Signature]:
         for args in overloads:
             yield Signature(name, tuple(t.name for t in args), result.name, volatility="s")
     yield from (Signature(f"to_{kind}", (TEXT.name,), kind, volatility="s") for kind in IDENTIFIER_TYPES)
+    yield from _named_by_catalogs()
+
+
+def _named_by_catalogs() -> Iterator[Signature]:
+    """The functions to which ``pg_trigger`` and ``pg_language`` refer. SQL cannot call them."""
+    actions = product(("noaction", "restrict", "cascade", "setnull", "setdefault"), ("del", "upd"))
+    for name in ("check_ins", "check_upd", *map("_".join, actions)):
+        yield Signature(f"RI_FKey_{name}", (), "trigger", volatility="v")
+    yield from (Signature(name, (), "trigger", volatility="v") for name in BUILT_IN_TRIGGER_FUNCTIONS)
+    yield Signature("plpgsql_call_handler", (), "internal", volatility="v", strict=False)
+    yield Signature("plpgsql_inline_handler", ("internal",), "void", volatility="v")
+    yield Signature("plpgsql_validator", ("oid",), "void", volatility="v")
 
 
 MODULE: Final = Module(declared=_declared)

@@ -1,0 +1,215 @@
+"""Describes built-in and user-defined routines in one form, and prints them as ``pg_get_functiondef`` does."""
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from operator import eq
+from typing import Final, NamedTuple
+
+from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.source import CatalogSource
+from exdbsql.engine.query.catalog.types import type_names
+from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.routines import Argument, Routine, Volatility
+from exdbsql.schema.model.search_path import split_identifiers
+
+_VOLATILITIES: Final[dict[str, Volatility]] = {"i": "immutable", "s": "stable", "v": "volatile"}
+_SPELLINGS: Final = {name.lower(): name for name in ("TimeZone", "DateStyle", "IntervalStyle")}
+_NAME_LISTS: Final = ("search_path", "temp_tablespaces")
+
+
+class Procedure(NamedTuple):
+    """A row of ``pg_proc``.
+
+    Attributes:
+        kind: the value of ``prokind``.
+        key: that of its owner and privileges. A built-in routine has none.
+    """
+
+    oid: int
+    schema: str
+    name: str
+    kind: str
+    routine: Routine
+    key: ObjectKey | None = None
+
+    @property
+    def language(self) -> str:
+        """The name of its language."""
+        return "internal" if self.kind == "a" else self.routine.language
+
+    @property
+    def source_text(self) -> str:
+        """The value of ``prosrc``."""
+        return "aggregate_dummy" if self.kind == "a" else self.routine.body * (self.routine.body_form == "string")
+
+    @property
+    def settings(self) -> list[tuple[str, str]]:
+        """The SET clauses, with PostgreSQL's spelling of the names."""
+        return [(_SPELLINGS.get(name, name), value) for name, value in self.routine.settings]
+
+
+def _built_in(oid: int, one: Signature) -> Procedure:
+    last = len(one.args) - 1 if one.variadic else None
+    routine = Routine(
+        one.name, arguments=tuple(Argument("", t, "variadic" if at == last else "in") for at, t in enumerate(one.args)),
+        result=one.result, returns_set=one.returns_set, language="internal", body=one.name,
+        volatility=_VOLATILITIES[one.volatility], is_strict=one.strict, cost=1.0, rows=1000.0 * one.returns_set,
+        parallel="unsafe" if one.volatility == "v" else "safe",
+    )  # fmt: skip
+    return Procedure(oid, "pg_catalog", one.name, one.kind.value, routine)
+
+
+class Procedures:
+    """The routines of one database under one search path.
+
+    Attributes:
+        own: the user-defined ones.
+    """
+
+    def __init__(self, source: CatalogSource) -> None:
+        self._source = source
+        self.own = [
+            Procedure(oids.routine_oid(one), source.schema(one.name), bare_name(one.name), one.kind[0], one, one.key)
+            for one in source.routines
+        ]
+
+    @cached_property
+    def by_oid(self) -> dict[int, Procedure]:
+        """All routines, the built-in ones first."""
+        signatures = REGISTRY.signatures.items()
+        found = {oid: _built_in(oid, one) for oid, one in signatures if one.kind is not RoutineKind.OPERATOR}
+        return found | {one.oid: one for one in self.own}
+
+    @cached_property
+    def _by_name(self) -> dict[str, list[Procedure]]:
+        found = defaultdict(list)
+        for one in self.by_oid.values():
+            found[one.name].append(one)
+        return found
+
+    @cached_property
+    def _type_names(self) -> dict[int, str]:
+        return type_names(self._source)
+
+    def type_oid(self, one: Procedure, text: str) -> int:
+        """The OID of a type in a routine's definition."""
+        return oids.built_in_type_oid(text) if one.key is None else oids.type_oid(self._source.routine_type(text))
+
+    def input_oids(self, one: Procedure) -> list[int]:
+        """The types that tell overloads apart."""
+        return [self.type_oid(one, argument.type) for argument in one.routine.inputs]
+
+    def named(self, parts: Sequence[str]) -> list[Procedure]:
+        """The routines that ``[schema.]name`` can mean. Of two with equal input types, the path hides the later."""
+        path = [schema for schema in self._source.names.searched if schema != TEMPORARY_SCHEMA]
+        schemas = parts[-2:-1] or (path if "pg_catalog" in path else ("pg_catalog", *path))
+        found: dict[tuple[int, ...], Procedure] = {}
+        for schema in schemas:
+            for one in self._by_name.get(parts[-1], ()):
+                if one.schema == schema:
+                    found.setdefault(tuple(self.input_oids(one)), one)
+        return list(found.values())
+
+    def support_functions(self, aggregate: Procedure) -> list[Procedure | None]:
+        """The transition, final and combine functions of a user-defined aggregate."""
+        options = aggregate.routine.aggregation
+        assert options is not None
+        wanted = [self.type_oid(aggregate, options.state_type), *self.input_oids(aggregate)]
+        final = options.final and self._closest(options.final, wanted if options.final_extra else wanted[:1])
+        combine = options.combine and self._closest(options.combine, wanted[:1] * 2)
+        return [self._closest(options.transition, wanted), final or None, combine or None]
+
+    def _closest(self, stored: str, types: list[int]) -> Procedure | None:
+        """The overload that shares the most input types with a call."""
+        named = [one for one in self._by_name[bare_name(stored)] if len(one.routine.inputs) == len(types)]
+        own = [one for one in named if one.key is not None and one.routine.name == stored]
+        candidates = own or [one for one in named if one.key is None]
+        return max(candidates, key=lambda one: sum(map(eq, self.input_oids(one), types)), default=None)
+
+    def short_name(self, one: Procedure) -> str:
+        """The text of a ``regproc``. It has a schema unless the name alone means this routine."""
+        return self._name(one, qualified=self.named((one.name,)) != [one])
+
+    def name(self, one: Procedure) -> str:
+        """The name in a call. It has a schema unless the routine is visible."""
+        return self._name(one, qualified=one not in self.named((one.name,)))
+
+    def signature(self, one: Procedure) -> str:
+        """The text of a ``regprocedure``."""
+        return f"{self.name(one)}({','.join(self._type_names[oid] for oid in self.input_oids(one))})"
+
+    @staticmethod
+    def _name(one: Procedure, *, qualified: bool) -> str:
+        return f"{quote_name(one.schema)}." * qualified + quote_name(one.name)
+
+    def _typed(self, one: Procedure, argument: Argument) -> str:
+        return (argument.name and f"{quote_name(argument.name)} ") + self._type_sql(one, argument.type)
+
+    def _type_sql(self, one: Procedure, text: str) -> str:
+        return self._type_names[self.type_oid(one, text)]
+
+    def default_sql(self, argument: Argument) -> str | None:
+        """The default of an argument."""
+        text = argument.default
+        return text and self._source.value_sql(text, self._source.routine_type(argument.type))
+
+    def arguments_sql(self, one: Procedure, *, defaults: bool = True) -> str:
+        """The argument list without parentheses."""
+        parts = []
+        for argument in one.routine.arguments:
+            if argument.mode != "table":
+                mode = f"{argument.mode.upper()} " * (argument.mode != "in" or one.kind == "p")
+                default = f" DEFAULT {self.default_sql(argument)}" if defaults and argument.default else ""
+                parts.append(mode + self._typed(one, argument) + default)
+        return ", ".join(parts)
+
+    def result_sql(self, one: Procedure) -> str | None:
+        """The text after RETURNS. A procedure has none."""
+        routine = one.routine
+        if columns := [self._typed(one, column) for column in routine.arguments if column.mode == "table"]:
+            return f"TABLE({', '.join(columns)})"
+        return None if one.kind == "p" else "SETOF " * routine.returns_set + self._type_sql(one, routine.result)
+
+    def body_sql(self, one: Procedure) -> str | None:
+        """A body in one of the standard forms, or None for a string."""
+        return None if one.routine.body_form == "string" else self._source.body_sql(one.routine)
+
+    def definition_sql(self, one: Procedure) -> str:
+        """The CREATE OR REPLACE statement."""
+        if one.kind == "a":
+            raise ProgrammingError(f'"{one.name}" is an aggregate function', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        routine, result = one.routine, self.result_sql(one)
+        clauses = [result and f"RETURNS {result}", f"LANGUAGE {routine.language}", " ".join(_options(one))]
+        clauses += [f"SET {quote_name(name)} TO {_setting_sql(name, value)}" for name, value in one.settings]
+        tag = f"${routine.kind}"
+        while tag in routine.body:
+            tag += "x"
+        head = f"CREATE OR REPLACE {routine.kind.upper()} {self._name(one, qualified=True)}({self.arguments_sql(one)})"
+        body = self.body_sql(one) or f"AS {tag}${routine.body}{tag}$"
+        return "\n".join((head, *(f" {clause}" for clause in clauses if clause), body, ""))
+
+
+def _options(one: Procedure) -> Iterator[str]:
+    """The options that differ from their defaults."""
+    routine = one.routine
+    options = {
+        "WINDOW": one.kind == "w",
+        routine.volatility.upper(): routine.volatility != "volatile",
+        f"PARALLEL {routine.parallel.upper()}": routine.parallel != "unsafe",
+        "STRICT": routine.is_strict,
+        "SECURITY DEFINER": routine.is_security_definer,
+        "LEAKPROOF": routine.is_leakproof,
+        f"COST {routine.cost:g}": routine.cost != (1 if routine.language == "internal" else 100),
+        f"ROWS {routine.rows:g}": routine.rows not in (0, 1000),
+    }
+    return (text for text, applies in options.items() if applies)
+
+
+def _setting_sql(name: str, value: str) -> str:
+    return ", ".join(map(quote_text, split_identifiers(value, ",") if name in _NAME_LISTS else (value,)))
