@@ -19,7 +19,7 @@ from exdbsql.shell.execution.context import CommandError, Context
 from exdbsql.shell.render.local_result import columns
 from exdbsql.shell.render.tables import visible
 
-_GROUP = "Schema"
+GROUP = "Schema"
 _DESCRIPTION = columns(
     ("column", "text"), ("type", "text"), ("nullable", "text"), ("default", "text"), ("comment", "text")
 )
@@ -64,11 +64,16 @@ _SCHEMAS = _Kind(
     "WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY 1",
 )
 _TYPES = f"""
-SELECT nspname AS schema, typname AS type, CASE typtype WHEN 'e' THEN 'enum' ELSE 'domain' END AS kind,
+SELECT nspname AS schema, typname AS type,
+    CASE typtype WHEN 'e' THEN 'enum' WHEN 'c' THEN 'composite' ELSE 'domain' END AS kind,
     CASE typtype WHEN 'd' THEN format_type(typbasetype, typtypmod)
+    WHEN 'c' THEN (SELECT string_agg(quote_ident(attname) || ' ' || format_type(atttypid, atttypmod), ', '
+        ORDER BY attnum) FROM pg_attribute WHERE attrelid = typrelid)
     ELSE (SELECT string_agg(enumlabel, ', ' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid)
     END AS definition, coalesce(obj_description(t.oid, 'pg_type'), '') AS comment
-FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE typtype IN ('e', 'd') AND {_IS_USERS} ORDER BY 1, 2"""
+FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace
+WHERE (typtype IN ('e', 'd') OR typrelid IN (SELECT oid FROM pg_class WHERE relkind = 'c')) AND {_IS_USERS}
+ORDER BY 1, 2"""
 _ROLES = _Kind(
     "role",
     "SELECT rolname AS role, rolcanlogin AS login, rolsuper AS superuser, rolcreaterole AS createrole, "
@@ -78,7 +83,7 @@ _ROLES = _Kind(
 _PRIVILEGES = _Kind(
     "relation",
     f"SELECT {_SHOWN} AS relation, pg_get_userbyid(relowner) AS owner, array_to_string(relacl, ', ') AS privileges "
-    f"FROM {_RELATIONS} WHERE relkind <> 'i' AND {_IS_USERS} ORDER BY 1",
+    f"FROM {_RELATIONS} WHERE relkind NOT IN ('i', 'c') AND {_IS_USERS} ORDER BY 1",
 )
 _KINDS = (_TABLES, _VIEWS, _SEQUENCES, _INDEXES)
 
@@ -97,6 +102,15 @@ WHERE conrelid = CAST(:relation AS regclass) ORDER BY conname"""
 _REFERENCES_TO = """
 SELECT CAST(CAST(conrelid AS regclass) AS text), conname, pg_get_constraintdef(oid) FROM pg_constraint
 WHERE contype = 'f' AND confrelid = CAST(:relation AS regclass) ORDER BY 1, 2"""
+_TRIGGERS_OF = """
+SELECT tgname, pg_get_triggerdef(oid, true), tgenabled FROM pg_trigger
+WHERE tgrelid = CAST(:relation AS regclass) AND NOT tgisinternal ORDER BY 1"""
+_TRIGGER_HEADINGS = {
+    "O": "Triggers:",
+    "D": "Disabled triggers:",
+    "A": "Triggers firing always:",
+    "R": "Triggers firing on replica only:",
+}
 _COMMENT_OF = "SELECT obj_description(CAST(:relation AS regclass), 'pg_class')"
 _QUALIFIED = re.compile(r'((?:"[^"]*")+|[^".]+)\.(.+)')
 _QUERY_OF = "SELECT pg_get_viewdef(CAST(:relation AS regclass))"
@@ -168,28 +182,7 @@ def list_schemas(context: Context, argument: str) -> None:
 def list_types(context: Context, argument: str) -> None:
     """``\\dT [PATTERN]``"""
     result = executor.execute(context, _TYPES)
-    executor.show_rows(context, result.columns or (), [row for row in result.rows if _fits_in(argument, *row[:2])])
-
-
-def list_functions(context: Context, argument: str) -> None:
-    """``\\df [PATTERN]``: SQL cannot create functions, so it lists the built-in ones with fixed argument types."""
-    from exdbsql.engine.query.functions.registry import REGISTRY  # loads the engine
-
-    rows = {
-        (
-            name,
-            "SETOF " * bool(one.rows) + ("record" if len(one.rows or ()) > 1 else _type_name(one.result)),
-            ", ".join(map(_type_name, one.args)),
-        )
-        for name, overloads in REGISTRY.functions.items()
-        if _fits_in(argument, "pg_catalog", name)
-        for one in overloads
-    }
-    executor.show_rows(context, columns(("function", "text"), ("result", "text"), ("arguments", "text")), sorted(rows))
-
-
-def _type_name(kind: object) -> str:
-    return str(getattr(kind, "name", kind))
+    executor.show_rows(context, result.columns or (), [row for row in result.rows if fits_in(argument, *row[:2])])
 
 
 def list_privileges(context: Context, argument: str) -> None:
@@ -241,11 +234,12 @@ def _names(result: Result, what: str) -> list[str]:
 def _matching(context: Context, names: list[str], pattern: str) -> list[str]:
     """The listed names that fit a pattern, which may name a schema."""
     places = context.link.execute(_PLACES).rows if _QUALIFIED.fullmatch(pattern) else ()
-    found = {own if kind == "i" else shown for shown, schema, own, kind in places if _fits_in(pattern, schema, own)}
+    found = {own if kind == "i" else shown for shown, schema, own, kind in places if fits_in(pattern, schema, own)}
     return [name for name in names if name in found or _fits(pattern, name)]
 
 
-def _fits_in(pattern: str, schema: str, name: str) -> bool:
+def fits_in(pattern: str, schema: str, name: str) -> bool:
+    """Whether an object fits a pattern, which may name a schema. The empty pattern fits all."""
     parts = _QUALIFIED.fullmatch(pattern)
     return _fits(pattern or "*", name) if parts is None else _fits(parts[1], schema) and _fits(parts[2], name)
 
@@ -291,7 +285,7 @@ def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result)
     for (comment,) in _ask(context, _COMMENT_OF, name):
         if comment:
             context.output.line(f"Comment: {visible(comment)}")
-    for line in query if kind is _VIEWS else _below_table(context, name) + query:
+    for line in (*(() if kind is _VIEWS else _below_table(context, name)), *query, *_triggers(context, name)):
         context.output.line(line)
     context.output.line()
 
@@ -319,6 +313,17 @@ def _below_table(context: Context, name: str) -> list[str]:
         "Foreign keys:": [f'"{constraint}" {text}' for constraint, kind, text in constraints if kind == "f"],
         "Referenced by:": [f'table {table} "{key}" {text}' for table, key, text in _ask(context, _REFERENCES_TO, name)],
     }
+    return _section_lines(sections)
+
+
+def _triggers(context: Context, name: str) -> list[str]:
+    sections: dict[str, list[str]] = {heading: [] for heading in _TRIGGER_HEADINGS.values()}
+    for _, definition, state in _ask(context, _TRIGGERS_OF, name):
+        sections[_TRIGGER_HEADINGS[state]].append(visible(definition.partition(" TRIGGER ")[2]))
+    return _section_lines(sections)
+
+
+def _section_lines(sections: dict[str, list[str]]) -> list[str]:
     return [line for head, lines in sections.items() if lines for line in (head, *(f"    {line}" for line in lines))]
 
 
@@ -333,24 +338,23 @@ def _index_text(definition: str, unique: bool) -> str:
 
 
 COMMANDS = (
-    Command("d", "[NAME]", "describe an object, or list all objects", _GROUP, describe, ("describe",), "relation"),
-    Command("dt", "[PATTERN]", "list tables, with * and ? in the pattern", _GROUP, list_tables, ("tables",), "table"),
-    Command("di", "[PATTERN]", "list indexes", _GROUP, list_indexes, ("indexes",), "index"),
-    Command("dv", "[PATTERN]", "list views", _GROUP, list_views, ("views",), "table"),
+    Command("d", "[NAME]", "describe an object, or list all objects", GROUP, describe, ("describe",), "relation"),
+    Command("dt", "[PATTERN]", "list tables, with * and ? in the pattern", GROUP, list_tables, ("tables",), "table"),
+    Command("di", "[PATTERN]", "list indexes", GROUP, list_indexes, ("indexes",), "index"),
+    Command("dv", "[PATTERN]", "list views", GROUP, list_views, ("views",), "table"),
     Command(
         "dm",
         "[PATTERN]",
         "list materialized views; + adds size and comment",
-        _GROUP,
+        GROUP,
         list_materialized_views,
         completes="table",
         run_verbose=partial(list_materialized_views, more=_MATERIALIZED_DETAILS),
     ),
-    Command("ds", "[PATTERN]", "list sequences", _GROUP, list_sequences, ("sequences",)),
-    Command("dn", "[PATTERN]", "list schemas", _GROUP, list_schemas),
-    Command("df", "[PATTERN]", "list built-in functions", _GROUP, list_functions),
-    Command("dT", "[PATTERN]", "list enums and domains", _GROUP, list_types),
-    Command("du", "[PATTERN]", "list roles", _GROUP, list_roles),
-    Command("dp", "[PATTERN]", "list owners and privileges", _GROUP, list_privileges, (), "table"),
-    Command("sql", "NAME", "show the DDL of a table or view", _GROUP, show_sql, ("schema",), "table"),
+    Command("ds", "[PATTERN]", "list sequences", GROUP, list_sequences, ("sequences",)),
+    Command("dn", "[PATTERN]", "list schemas", GROUP, list_schemas),
+    Command("dT", "[PATTERN]", "list enums, domains and composite types", GROUP, list_types),
+    Command("du", "[PATTERN]", "list roles", GROUP, list_roles),
+    Command("dp", "[PATTERN]", "list owners and privileges", GROUP, list_privileges, (), "table"),
+    Command("sql", "NAME", "show the DDL of a table or view", GROUP, show_sql, ("schema",), "table"),
 )

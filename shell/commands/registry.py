@@ -13,8 +13,9 @@ from typing import Literal
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 
 Completes = Literal[
-    "", "table", "relation", "index", "file", "format", "setting", "switch", "statement", "command", "node", "variable"
-]
+    "", "table", "relation", "index", "file", "format", "setting", "switch", "statement", "command", "node",
+    "variable", "routine",
+]  # fmt: skip
 
 
 @dataclass(frozen=True)

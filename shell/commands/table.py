@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from exdbsql.shell.commands import cluster, describe, display, files, general, variables
+from exdbsql.shell.commands import cluster, describe, display, files, general, routines, variables
 from exdbsql.shell.commands.registry import Command, help_text
 from exdbsql.shell.execution.context import Context, Outcome
 
@@ -23,6 +23,7 @@ def all_commands(run_file: Callable[[Context, str], Outcome], extra: tuple[Comma
         Command("?", "[COMMAND]", "help on the commands of the shell", "General", show_help, ("help",), "command"),
         *general.COMMANDS,
         *describe.COMMANDS,
+        *routines.COMMANDS,
         *cluster.COMMANDS,
         *display.COMMANDS,
         *variables.COMMANDS,

@@ -5,6 +5,7 @@ uses an allowlist, so it refuses unknown statements.
 """
 
 from collections.abc import Sequence
+from itertools import takewhile
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
@@ -78,7 +79,12 @@ def _has_where(tokens: Sequence[Word]) -> bool:
 
 def _names_dropped(tokens: Sequence[Word]) -> list[str]:
     skipped = {"IF", "EXISTS", "CASCADE", "RESTRICT"}
-    return [unquoted(w) for w in tokens[2:] if w.kind in ("name", "quoted") and w.upper not in skipped]
+    names, depth = [], 0
+    for word in takewhile(lambda word: word.upper != "ON", tokens[2:]):
+        depth += {"(": 1, ")": -1}.get(word.text, 0)
+        if depth == 0 and word.kind in ("name", "quoted") and word.upper not in skipped:
+            names.append(unquoted(word))
+    return names
 
 
 def _table_named(tokens: Sequence[Word]) -> str:

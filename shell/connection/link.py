@@ -159,6 +159,10 @@ class Link:
         """
         return self.call(lambda connection: connection.session.execute(sql, params), sql)
 
+    def take_notices(self) -> list[str]:
+        """Return and clear the notices that came with no result, because their statement failed."""
+        return [] if self._connection is None else self._connection.session.take_notices()
+
     def call(self, job: Callable[[Connection], T], sql: str) -> T:
         """Have the connection do something and wait for it; `sql` is the statement that it belongs to. Errors as `execute`."""
         self.open()

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from exdbsql.schema.base.identifiers import quote_text
-from exdbsql.schema.base.statements import defines_routine, outside_bodies
+from exdbsql.schema.base.statements import Splitter, defines_routine, outside_bodies
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
 
 _KINDS: Final = {
@@ -74,6 +74,23 @@ def inside_literal(text: str) -> bool:
     probe = text + " x"  # a string or a comment swallows the added word
     last = deque(scan(probe), maxlen=1)
     return not last or last[0].end < len(probe) or kind_of(last[0], probe) in ("string", "comment")
+
+
+def dollar_bodies(text: str) -> Iterator[tuple[Token, str]]:
+    """The dollar-quoted bodies of routines and DO blocks, each with its opening quote. The last may be unfinished."""
+    splitter, first, previous = Splitter(), None, None
+    for token in scan(text):
+        first = first or token
+        is_body = first.is_word("do") or (splitter.in_routine and previous is not None and previous.is_word("as"))
+        if is_body and token.kind in (TokenKind.STRING, TokenKind.UNFINISHED) and text[token.start] == "$":
+            yield token, text[token.start : text.index("$", token.start + 1) + 1]
+        first, previous = None if splitter.ends_statement(token) else first, token
+
+
+def open_body(text: str) -> str | None:
+    """The start of the dollar-quoted body in which `text` ends, or None."""
+    bodies = dollar_bodies(text)
+    return next((text[one.start + len(quote) :] for one, quote in bodies if one.kind is TokenKind.UNFINISHED), None)
 
 
 def unquoted(word: Word) -> str:

@@ -2,7 +2,7 @@
 
 It offers tables after FROM, JOIN, INTO, UPDATE and TABLE; columns after ``alias.``, even if FROM comes later; and
 tables and node ids in SCATTER and GATHER. Elsewhere it offers the columns of the statement's tables, functions and
-keywords. Each command declares its argument kind.
+keywords. It also works in the dollar-quoted body of a routine. Each command declares its argument kind.
 
 The typed letters must occur in order, and prefix matches rank first. Names come from a cache
 (:mod:`exdbsql.shell.execution.catalog`), so typing never runs a query.
@@ -16,13 +16,14 @@ from prompt_toolkit.document import Document
 
 from exdbsql.commands.setting_definitions import SETTINGS
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.connection.words import Word, inside_literal, unquoted, words
+from exdbsql.shell.connection.words import Word, inside_literal, open_body, unquoted, words
 from exdbsql.shell.editor.vocabulary import KEYWORDS, function_names
 from exdbsql.shell.execution.catalog import Catalog, CatalogKeeper, quoted_name
 from exdbsql.shell.execution.sql_help import STATEMENTS
 from exdbsql.shell.render.settings import BY_NAME, FORMATS, Settings
 
 _BEFORE_TABLE = frozenset({"FROM", "JOIN", "INTO", "UPDATE", "TABLE"})
+_BEFORE_ROUTINE = frozenset({"CALL", "FUNCTION", "PROCEDURE", "ROUTINE", "AGGREGATE"})
 _EXCHANGE = frozenset({"SCATTER", "GATHER"})
 
 
@@ -40,7 +41,9 @@ class ShellCompleter(Completer):
         text = document.text_before_cursor
         if text.startswith(("\\", ".")):
             yield from self._in_command(text, document, complete_event)
-        elif text.strip() and not inside_literal(text):
+            return
+        text = open_body(text) or text
+        if text.strip() and not inside_literal(text):
             yield from self._in_sql(text, following_words(document.text_after_cursor))
 
     def _in_command(self, text: str, document: Document, event: CompleteEvent) -> Iterator[Completion]:
@@ -74,6 +77,8 @@ class ShellCompleter(Completer):
                 return [*catalog.tables, *catalog.indexes]
             case "index":
                 return catalog.indexes
+            case "routine":
+                return map(quoted_name, (*catalog.functions, *catalog.procedures))
             case "format":
                 return FORMATS
             case "switch":
@@ -157,10 +162,17 @@ def candidates_after(
         yield "setting", SETTINGS
         yield "keyword", _cased(KEYWORDS, typed)
         return
+    if before in _BEFORE_ROUTINE:
+        yield "function", map(quoted_name, catalog.functions if before != "CALL" else ())
+        yield "procedure", map(quoted_name, catalog.procedures if before in ("CALL", "PROCEDURE", "ROUTINE") else ())
+        yield "keyword", _cased(("IF", "EXISTS") if first == "DROP" else (), typed)
+        return
     if before in _BEFORE_TABLE:
         yield "table", table_names
         if before != "FROM":
             yield "keyword", _cased(("IF", "EXISTS", "SELECT"), typed)
+        elif typed:
+            yield "function", map(quoted_name, catalog.functions)
         return
     if statement:
         named = dict.fromkeys(tables_named([*statement, *behind], catalog).values())
@@ -168,7 +180,7 @@ def candidates_after(
         columns = dict.fromkeys(column for table in tables for column in catalog.tables[table])
         yield "column", map(quoted_name, columns)
         yield "table", table_names
-        yield "function", function_names()
+        yield "function", dict.fromkeys((*map(quoted_name, catalog.functions), *function_names()))
     yield "keyword", _cased(KEYWORDS, typed)
 
 

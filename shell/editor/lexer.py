@@ -1,4 +1,4 @@
-"""Syntax highlighting for shell commands and SQL. It colours the tokens that the server will see."""
+"""Syntax highlighting for shell commands and SQL. It colours the tokens that the server will see, also in bodies."""
 
 from collections.abc import Callable, Iterator
 from typing import Final
@@ -8,9 +8,9 @@ from prompt_toolkit.formatted_text import StyleAndTextTuples
 from prompt_toolkit.formatted_text.utils import split_lines
 from prompt_toolkit.lexers import Lexer
 
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.shell.commands import registry
-from exdbsql.shell.connection.words import kind_of
+from exdbsql.shell.connection.words import dollar_bodies, kind_of
 from exdbsql.shell.editor.vocabulary import KEYWORDS
 
 COLOURS: Final = {
@@ -37,11 +37,17 @@ class ShellLexer(Lexer):
 
 def _pieces(text: str) -> Iterator[tuple[str, str]]:
     """The whole text as pairs of style and text. Only white space and comments lie between tokens."""
-    done = 0
+    done, bodies = 0, dict(dollar_bodies(text))
     for token in scan(text):
         yield _gap(text[done : token.start])
         kind, typed = kind_of(token, text), text[token.start : token.end]
-        yield f"class:sql.{'keyword' if kind == 'name' and typed.upper() in _KEYWORDS else kind}", typed
+        if quote := bodies.get(token):
+            closing = "" if token.kind is TokenKind.UNFINISHED else quote
+            yield "class:sql.string", quote
+            yield from _pieces(typed[len(quote) : len(typed) - len(closing)])
+            yield "class:sql.string", closing
+        else:
+            yield f"class:sql.{'keyword' if kind == 'name' and typed.upper() in _KEYWORDS else kind}", typed
         done = token.end
     yield _gap(text[done:])
 

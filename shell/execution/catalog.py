@@ -1,4 +1,4 @@
-"""Caches the names of tables, views, columns, indexes and nodes for completion.
+"""Caches the names of tables, views, columns, indexes, routines and nodes for completion.
 
 The names are fetched with SQL on the link's worker, without delaying the prompt. A refresh never runs inside a
 transaction, where it could hold a snapshot or abort the transaction. A stale cache only affects suggestions.
@@ -22,6 +22,8 @@ class Catalog:
     tables: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     indexes: tuple[str, ...] = ()
     nodes: tuple[int, ...] = ()
+    functions: tuple[str, ...] = ()
+    procedures: tuple[str, ...] = ()
 
 
 def quoted_name(name: str) -> str:
@@ -50,6 +52,7 @@ def values_of(result: Result, name: str) -> list[object]:
 
 _COLUMNS = """SELECT table_name, column_name FROM information_schema.columns
 WHERE table_schema NOT IN ('pg_catalog', 'information_schema') ORDER BY table_name, ordinal_position"""
+_ROUTINES = "SELECT DISTINCT proname, prokind = 'p' FROM pg_proc WHERE pronamespace <> 11 ORDER BY 1"
 
 
 def fetch(connection: Connection) -> Catalog:
@@ -63,7 +66,14 @@ def fetch(connection: Connection) -> Catalog:
     for table, column in run(_COLUMNS).rows:
         tables.setdefault(str(table), []).append(str(column))
     indexes = tuple(str(name) for name in values_of(run("SHOW INDEXES"), "index"))
-    return Catalog({name: tuple(found) for name, found in tables.items()}, indexes, _nodes(connection))
+    routines = run(_ROUTINES).rows
+    return Catalog(
+        {name: tuple(found) for name, found in tables.items()},
+        indexes,
+        _nodes(connection),
+        functions=tuple(str(name) for name, is_procedure in routines if not is_procedure),
+        procedures=tuple(str(name) for name, is_procedure in routines if is_procedure),
+    )
 
 
 def _nodes(connection: Connection) -> tuple[int, ...]:

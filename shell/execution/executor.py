@@ -25,7 +25,7 @@ from exdbsql.shell.render.messages import error_text
 from exdbsql.shell.render.settings import HUMAN_FORMATS
 from exdbsql.shell.render.tables import visible
 
-_CHANGES_NAMES = frozenset({"CREATE", "DROP", "ALTER"})
+_CHANGES_NAMES = frozenset({"CREATE", "DROP", "ALTER", "DO", "CALL"})
 
 
 def run_sql(context: Context, text: str, where: str = "") -> Outcome:
@@ -152,8 +152,10 @@ def show_rows(
 
 
 def report(context: Context, error: Exception, sql: str, where: str = "") -> None:
-    """Write an error to standard error, and keep it for ``\\errverbose``."""
+    """Write an error and the notices before it to standard error, and keep it for ``\\errverbose``."""
     context.last_error = (error, sql)
+    for notice in context.link.take_notices():
+        context.output.complain(notice)
     context.output.complain(error_text(error, sql, verbosity=context.settings.verbosity, where=where))
 
 

@@ -2,6 +2,8 @@
 
 from collections.abc import Mapping
 
+_ROUTINE_CHANGES = """name [(type, ...)]
+    {option ... | RESET {setting | ALL} | RENAME TO name | OWNER TO role | SET SCHEMA name}"""
 STATEMENTS: Mapping[str, tuple[str, str]] = {
     "SELECT": (
         "read rows",
@@ -82,6 +84,7 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
     | ALTER [COLUMN] column {TYPE type [USING expression] | SET DEFAULT expression | DROP DEFAULT
         | SET NOT NULL | DROP NOT NULL}
     | ADD [CONSTRAINT name] {UNIQUE (...) | CHECK (...) | FOREIGN KEY ...} | DROP CONSTRAINT [IF EXISTS] name
+    | {ENABLE [REPLICA | ALWAYS] | DISABLE} TRIGGER {name | ALL | USER}
     | RENAME [COLUMN] column TO name | RENAME TO name""",
     ),
     "DROP TABLE": ("remove tables with their rows and indexes", "DROP TABLE [IF EXISTS] name, ... [CASCADE]"),
@@ -113,7 +116,10 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
 ALTER SEQUENCE [IF EXISTS] name RENAME TO name""",
     ),
     "DROP SEQUENCE": ("remove sequences", "DROP SEQUENCE [IF EXISTS] name, ... [CASCADE]"),
-    "CREATE TYPE": ("create an enum type", "CREATE TYPE name AS ENUM ('label', ...)"),
+    "CREATE TYPE": (
+        "create an enum type or a composite type",
+        "CREATE TYPE name AS ENUM ('label', ...)\nCREATE TYPE name AS (field type, ...)",
+    ),
     "ALTER TYPE": (
         "add or rename labels, rename the type",
         """ALTER TYPE name ADD VALUE [IF NOT EXISTS] 'label' [{BEFORE | AFTER} 'label']
@@ -121,10 +127,43 @@ ALTER TYPE name RENAME VALUE 'label' TO 'label'
 ALTER TYPE name RENAME TO name""",
     ),
     "DROP TYPE": ("remove types", "DROP TYPE [IF EXISTS] name, ... [CASCADE]"),
+    "CREATE FUNCTION": (
+        "create a function in SQL or PL/pgSQL",
+        """CREATE [OR REPLACE] FUNCTION name ([[IN | OUT | INOUT | VARIADIC] [name] type [DEFAULT expression], ...])
+    [RETURNS {[SETOF] type | TABLE (column type, ...) | TRIGGER}] [LANGUAGE {sql | plpgsql}]
+    [IMMUTABLE | STABLE | VOLATILE] [STRICT] [SECURITY {INVOKER | DEFINER}] [SET setting = value] ...
+    {AS $$ body $$ | RETURN expression | BEGIN ATOMIC statement; ... END}""",
+    ),
+    "ALTER FUNCTION": ("change a function", f"ALTER {{FUNCTION | ROUTINE}} {_ROUTINE_CHANGES}"),
+    "DROP FUNCTION": ("remove functions", "DROP {FUNCTION | ROUTINE} [IF EXISTS] name [(type, ...)], ... [CASCADE]"),
+    "CREATE PROCEDURE": (
+        "create a procedure, which can commit and roll back",
+        """CREATE [OR REPLACE] PROCEDURE name ([[IN | OUT | INOUT | VARIADIC] [name] type [DEFAULT expression], ...])
+    [LANGUAGE {sql | plpgsql}] [SECURITY {INVOKER | DEFINER}] [SET setting = value] ...
+    {AS $$ body $$ | BEGIN ATOMIC statement; ... END}""",
+    ),
+    "ALTER PROCEDURE": ("change a procedure", f"ALTER PROCEDURE {_ROUTINE_CHANGES}"),
+    "DROP PROCEDURE": ("remove procedures", "DROP PROCEDURE [IF EXISTS] name [(type, ...)], ... [CASCADE]"),
+    "CREATE AGGREGATE": (
+        "create an aggregate from functions",
+        """CREATE [OR REPLACE] AGGREGATE name ({type, ... | *})
+    (SFUNC = function, STYPE = type [, INITCOND = 'value'] [, FINALFUNC = function])""",
+    ),
+    "DROP AGGREGATE": ("remove aggregates", "DROP AGGREGATE [IF EXISTS] name ({type, ... | *}), ... [CASCADE]"),
+    "CREATE TRIGGER": (
+        "run a function when a table or view is changed",
+        """CREATE [OR REPLACE] [CONSTRAINT] TRIGGER name {BEFORE | AFTER | INSTEAD OF}
+    {INSERT | UPDATE [OF column, ...] | DELETE | TRUNCATE} [OR ...] ON table [DEFERRABLE [INITIALLY DEFERRED]]
+    [REFERENCING {OLD | NEW} TABLE [AS] name ...] [FOR EACH {ROW | STATEMENT}] [WHEN (condition)]
+    EXECUTE FUNCTION function (['argument', ...])""",
+    ),
+    "ALTER TRIGGER": ("rename a trigger", "ALTER TRIGGER name ON table RENAME TO name"),
+    "DROP TRIGGER": ("remove a trigger", "DROP TRIGGER [IF EXISTS] name ON table"),
     "COMMENT": (
         "set the comment of an object",
         """COMMENT ON {TABLE | COLUMN | INDEX | SEQUENCE | TYPE | VIEW} name IS {'text' | NULL}
-COMMENT ON CONSTRAINT name ON table IS {'text' | NULL}""",
+COMMENT ON {FUNCTION | PROCEDURE | AGGREGATE} name [(type, ...)] IS {'text' | NULL}
+COMMENT ON {CONSTRAINT | TRIGGER} name ON table IS {'text' | NULL}""",
     ),
     "BEGIN": (
         "start a transaction; otherwise each statement commits separately",
@@ -213,7 +252,8 @@ SET CONSTRAINTS {ALL | name, ...} {DEFERRED | IMMEDIATE}
         "give privileges or membership",
         """GRANT {privilege, ... | ALL} ON objects TO {role | PUBLIC}, ... [WITH GRANT OPTION]
 GRANT role, ... TO role, ... [WITH ADMIN OPTION]
-    objects: [TABLE | SEQUENCE | SCHEMA | DATABASE] name, ... | ALL {TABLES | SEQUENCES} IN SCHEMA name""",
+    objects: [TABLE | SEQUENCE | SCHEMA | DATABASE] name, ... | {FUNCTION | PROCEDURE} name [(type, ...)], ...
+        | ALL {TABLES | SEQUENCES | FUNCTIONS | PROCEDURES} IN SCHEMA name""",
     ),
     "REVOKE": (
         "remove privileges or membership",

@@ -116,6 +116,9 @@ class FakeConnection:
         self._cancelled.clear()
         raise OperationalError("the statement was cancelled", sqlstate=states.QUERY_CANCELED)
 
+    def take_notices(self) -> list[str]:
+        return []
+
     def cancel(self) -> None:
         self._cancelled.set()
 

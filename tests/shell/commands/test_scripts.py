@@ -67,3 +67,8 @@ def test_a_lost_connection_ends_a_script_always(bench):
     bench.server.breaks_at = "SELECT 1"
     assert run_lines(bench.context, ["SELECT 1;", "SELECT 2;"], "", bench.dispatcher.run) is Outcome.DISCONNECTED
     assert len(bench.server.ran) == 1
+
+
+def test_a_semicolon_or_backslash_inside_an_atomic_body_does_not_cut():
+    routine = "CREATE PROCEDURE p() BEGIN\nATOMIC SELECT 1;\n\\q\nSELECT CASE WHEN a THEN 1\nEND;\nEND;\n"
+    assert cut(f"{routine}END;\n{routine}\\q") == [(1, routine), (7, "END;\n"), (8, routine), (14, "\\q")]

@@ -16,7 +16,11 @@ from exdbsql.shell.render.settings import Settings
 def offered():
     keeper = CatalogKeeper()
     keeper.current = Catalog(
-        {"sites": ("id", "name"), "readings": ("site", "celsius"), "Odd": ("a b",)}, ("sites_by_name",), (0, 1, 2)
+        {"sites": ("id", "name"), "readings": ("site", "celsius"), "Odd": ("a b",)},
+        ("sites_by_name",),
+        (0, 1, 2),
+        ("slug",),
+        ("tidy",),
     )
     completer = ShellCompleter(dispatcher_for().commands, keeper, Settings(variables={"limit_c": 5}))
 
@@ -121,3 +125,11 @@ def test_node_ids_and_settings(offered):
     assert offered("ALTER CLUSTER REMOVE NODE ") == ["0", "1", "2"]
     assert offered("\\scatter sites to ") == ["0", "1", "2", "all"]
     assert offered("SET LOCAL lock_t")[0] == offered("show lock_t")[0] == "lock_timeout"
+
+
+def test_routines_and_their_bodies(offered):
+    assert offered("CALL ") == ["tidy"]
+    assert offered("\\sf ") == ["slug", "tidy"]
+    assert offered("SELECT slu")[0] == "slug"
+    assert offered("CREATE FUNCTION f() RETURNS void AS $x$ BEGIN DELETE FROM rea") == ["readings"]
+    assert offered("SELECT $x$ DELETE FROM rea") == offered("DO $$ SELECT 'FROM rea") == []

@@ -26,3 +26,10 @@ def test_sql_is_coloured_by_token():
 
 def test_a_command_has_one_colour():
     assert coloured("\\echo select") == [("command", "\\echo select")]
+
+
+def test_the_body_of_a_routine_is_coloured_as_code():
+    assert [style for style, _ in coloured("do $a$ loop 'x' $a$; do $$ 1")] == [
+        *("sql.keyword", "sql.string", "sql.keyword", "sql.string", "sql.string", "sql.other"),
+        *("sql.keyword", "sql.string", "sql.number"),
+    ]
