@@ -5,26 +5,31 @@ from __future__ import annotations
 from dataclasses import replace
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder import literal_lists, routine_calls
 from exdbsql.engine.query.binder.dml import ChangeBinder
+from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.merge import bind_merge
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.binder.with_clause import CommonTables
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import OutputColumn, Plan, Project, output_columns, walk
+from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Merge, Update
 from exdbsql.engine.query.rules import optimise
 from exdbsql.engine.query.rules.unused_outputs import without_unused_outputs
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
+from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.statistics import DatabaseStatistics
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.syntax import nodes as syntax
 
 
 def bind_statement(tree: syntax.Statement, context: StatementContext, database: Catalog) -> BoundStatement:
     """The bound and optimised statement. Raises RecursionError if it is nested too deeply; see `nesting.deeply`."""
     statistics = DatabaseStatistics(database, context)
+    if isinstance(tree, syntax.ProcedureCall):
+        return _procedure_call(tree.call, context)
     parts = [cte.statement for cte in tree.with_.tables] if tree.with_ else []
     if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
         results = () if context.variables is None else context.variables.results
@@ -35,6 +40,30 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
         bound = _with_changes(tree, context, statistics)
     literal_lists.settle(context)
     return bound
+
+
+def result_columns(tree: syntax.Statement, context: StatementContext) -> tuple[OutputColumn, ...] | None:
+    """Bind a statement without planning it. Return its columns, or None if it returns no rows."""
+    if isinstance(tree, syntax.ProcedureCall):
+        _procedure_call(tree.call, context)
+        return None
+    queries = CommonTables(context).define(tree.with_, QueryBinder(context), None, _change)
+    if isinstance(tree, syntax.Query):
+        return output_columns(settle(context, queries.body(tree, None)))
+    assert isinstance(tree, syntax.Change)
+    returning = _change(tree, queries).returning
+    return None if returning is None else returning.columns
+
+
+def _procedure_call(node: syntax.Call, context: StatementContext) -> BoundStatement:
+    """A query of one row, which has the inputs of a procedure."""
+    binder = ExpressionBinder(context, Scope(context), QueryBinder(context), "CALL arguments")
+    context.procedure, args = routine_calls.procedure(binder, node)
+    if any(isinstance(part, Plan) for part in walk(tuple(args))):
+        raise NotSupportedError("cannot use subquery in CALL argument")
+    columns = tuple(OutputColumn("argument", arg.type, arg.nullable) for arg in args)
+    plan = collate_statement(context, Project(OneRow(), tuple(args), columns, len(args)))
+    return BoundStatement("call", query=plan, columns=columns)
 
 
 def _with_changes(tree: syntax.Statement, context: StatementContext, statistics: DatabaseStatistics) -> BoundStatement:

@@ -357,7 +357,7 @@ def show(expr: Any) -> str:
         case Call(name="LIKE" | "ILIKE", args=(left, right)):
             return f"{show(left)} {expr.name} {show(right)}"
         case Call():
-            operator = not expr.name.isidentifier() and len(expr.args) == 2
+            operator = expr.routine is None and not expr.name.isidentifier() and len(expr.args) == 2
             shown = [show(a) for a in expr.args]
             return f"({shown[0]} {expr.name} {shown[1]})" if operator else f"{expr.name}({', '.join(shown)})"
         case Compare():

@@ -38,6 +38,7 @@ from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.plan import Origin, OutputColumn
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.explain_options import ExplainOptions, as_document, read_explain
 from exdbsql.engine.query.parser.lexical import LiftedText, Literal, lift_literals
@@ -53,7 +54,7 @@ from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.query.short_statements import is_index_read, is_short, sequence_demand
-from exdbsql.engine.txn.routine_host import Variable, Variables
+from exdbsql.engine.txn.routine_host import RoutineCall, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.base.stored_names import without_prefixes
@@ -97,7 +98,7 @@ class PreparedStatement:
     """A statement ready to run, any number of times, with any transaction of its database.
 
     Attributes:
-        kind: ``select``, ``insert``, ``update``, ``delete`` or ``explain``.
+        kind: ``select``, ``insert``, ``update``, ``delete``, ``call`` or ``explain``.
         columns: of the result; None where `run` gives a count of rows.
         parameters: the placeholders.
         source: the generated Python.
@@ -121,6 +122,9 @@ class PreparedStatement:
         is_short: whether it finishes quickly and never blocks.
         sequence_demand: for a short change, the number of values that it takes, by sequence.
         is_index_read: whether it reads one index range and never blocks.
+        calls_routines: whether it calls a routine of the dictionary.
+        calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
+        procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
         size_bytes: an estimate of the memory that it takes.
     """
 
@@ -152,6 +156,9 @@ class PreparedStatement:
     sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
     size_bytes: int = 0
+    calls_routines: bool = False
+    calls_volatile: bool = False
+    procedure: RoutineCall | None = None
 
     def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:
         """Execute the statement and return its rows, or the count of changed rows if it has no result columns.
@@ -426,6 +433,8 @@ class _Plans:
 
         # Sessions with different DateStyles share no plans.
         signature = Signature(parsed.placeholders, context.slots[count:], count, date_style.current.get())
+        routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
+        calls_volatile = any(routine.volatility == "volatile" for routine in routines)
         returns_rows = bound.query is not None or bound.columns
         statement = PreparedStatement(
             kind=bound.kind,
@@ -433,7 +442,10 @@ class _Plans:
             parameters=parsed.placeholders,
             source=function.source,
             explanation=Lazy(partial(plan_lines, bound, database.dictionary)),
-            writes=bool(bound.changes or locked_tables(context)),
+            writes=bool(bound.changes or locked_tables(context) or calls_volatile),
+            calls_routines=bool(routines),
+            calls_volatile=calls_volatile,
+            procedure=context.procedure,
             tables=tuple(context.tables),
             requirements=tuple(context.requirements),
             dependencies=dependencies,
@@ -530,6 +542,8 @@ class _Plans:
             source=inner.statement.source,
             explanation=inner.statement.explanation,
             writes=analyze and inner.statement.writes,
+            calls_routines=inner.statement.calls_routines,
+            calls_volatile=analyze and inner.statement.calls_volatile,
             tables=inner.statement.tables,
             requirements=inner.statement.requirements,
             dependencies=inner.statement.dependencies,

@@ -562,6 +562,13 @@ class Statement(Node):
     with_: With | None = None
 
 
+@dataclass(slots=True, eq=False, repr=False, kw_only=True)
+class ProcedureCall(Statement):
+    """CALL."""
+
+    call: Call
+
+
 @dataclass(slots=True, eq=False, repr=False)
 class Query(Statement):
     """A statement that only returns rows. LIMIT ALL is a `Null`, and FETCH FIRST is a `limit`."""

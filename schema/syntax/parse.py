@@ -14,6 +14,7 @@ from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import MOST_NESTED, too_complex
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.calls import read_call
 from exdbsql.schema.syntax.operators import read_expression
 from exdbsql.schema.syntax.queries import read_query, read_statement
 from exdbsql.schema.syntax.reader import END, Placeholders, Reader, syntax_error
@@ -44,12 +45,22 @@ class ParsedStatement:
 
 
 def parse_statement(text: str, *, in_routine: bool = False) -> ParsedStatement:
-    """Parse a query or a data change. In a routine, ``?`` and ``:name`` are no placeholders."""
+    """Parse a query, a data change or CALL. In a routine, ``?`` and ``:name`` are no placeholders."""
     reader = _reader(text)
     reader.only_numbered = in_routine
+    if reader.key == "call":
+        return ParsedStatement(read_whole(reader, _read_procedure_call), text, reader.placeholders)
     if reader.key not in _BEGINNINGS:
         _refuse_beginning(reader)
     return ParsedStatement(read_whole(reader, read_statement), text, reader.placeholders)
+
+
+def _read_procedure_call(reader: Reader) -> nodes.Statement:
+    start, at = reader.take().start, reader.start
+    call = read_call(reader, at, list(reader.dotted_name()))
+    if call.is_star or call.is_distinct or call.order or call.filter or call.over:
+        raise syntax_error(reader.text, at, "CALL takes only a list of arguments")
+    return nodes.ProcedureCall(start, call=call)
 
 
 def parse_query(text: str) -> nodes.Query:

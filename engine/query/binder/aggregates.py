@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.query.binder import records, whole_rows
+from exdbsql.engine.query.binder import records, routine_aggregates, whole_rows
+from exdbsql.engine.query.binder.routine_lookup import Match
 from exdbsql.engine.query.functions.aggregates import (
     AGGREGATE_NAMES,
     GENERAL_AGGREGATES,
@@ -37,12 +38,12 @@ def sort_key(binder: ExpressionBinder, node: syntax.SortKey) -> SortKey:
     return SortKey(expr, node.descending, node.descending if node.nulls_first is None else node.nulls_first)
 
 
-def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
-    """The value of an aggregate."""
+def bind(binder: ExpressionBinder, node: syntax.Call, match: Match | None = None) -> Expr:
+    """The value of an aggregate. `match` is set for one of the dictionary."""
     context, scope = binder.context, binder.scope
     if scope.parent is None and binder.grouping is None:
         raise binder.misplaced_aggregate(node)
-    call = bound_call(binder.for_clause("an aggregate's arguments"), binder.for_clause("FILTER"), node)
+    call = bound_call(binder.for_clause("an aggregate's arguments"), binder.for_clause("FILTER"), node, match)
     if not used_rels(call.direct):
         return _added(binder, node, call)
     # The direct arguments differ between groups, so the aggregate only collects the values.
@@ -69,10 +70,19 @@ def _added(binder: ExpressionBinder, node: syntax.Call, call: AggregateCall) -> 
     return owner.add_aggregate(node, call)
 
 
-def bound_call(inner: ExpressionBinder, filtering: ExpressionBinder, node: syntax.Call) -> AggregateCall:
+def bound_call(
+    inner: ExpressionBinder, filtering: ExpressionBinder, node: syntax.Call, match: Match | None
+) -> AggregateCall:
     """The call of an aggregate. `inner` binds its arguments, and `filtering` binds its FILTER."""
     context, name = inner.context, AGGREGATE_NAMES.get(node.name, node.name)
     condition = None if node.filter is None else filtering.condition(node.filter)
+    if match is not None:
+        call = routine_aggregates.bound_call(inner, node, match)
+        order = tuple(sort_key(inner, key) for key in node.order)
+        if node.is_distinct:
+            operators.sortable(context, node, call.args[0])
+            _check_distinct(context, node, [inner.bind(arg) for arg in node.args], order)
+        return replace(call, distinct=node.is_distinct, condition=condition, order=order)
     if node.is_variadic:
         raise context.error(node, f"function {node.name}(VARIADIC ...) does not exist", sqlstate.UNDEFINED_FUNCTION)
     if node.is_star and name != "count":

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder import (
@@ -12,6 +14,8 @@ from exdbsql.engine.query.binder import (
     json_records,
     named_arguments,
     records,
+    routine_calls,
+    routine_lookup,
     special_functions,
     texts,
     variadic,
@@ -24,7 +28,8 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
+from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, bare_name
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.registry import TYPES
 
@@ -46,18 +51,27 @@ _VARIADIC_FORMS: Final = frozenset({"concat", "concat_ws", "num_nulls", "num_non
 def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """Bind a call of any kind."""
     context, clause = binder.context, binder.clause
-    if _is_cast(context, node):
+    match = None
+    if context.dictionary.routines and not node.is_sql_form:
+        match = routine_lookup.find(binder, node, is_built_in=_is_built_in(context, node))
+        if match is None and node.name != bare_name(node.name):
+            node = replace(node, name=bare_name(node.name))
+    if match is None and _is_cast(context, node):
         cast = binder.bind(_as_cast(node))
         if isinstance(node.args[0], syntax.Row) or whole_rows.source_of(binder, node.args[0]) is not None:
             raise context.error(node, f"function {node.name}(record) does not exist", sqlstate.UNDEFINED_FUNCTION)
         return cast
-    node = named_arguments.positional(context, identified(context, node))
+    if match is None:
+        node = named_arguments.positional(context, identified(context, node))
     if node.over is not None:
         if binder.windows is None:
             raise context.error(node, f"window functions are not allowed in {clause}", sqlstate.WINDOWING_ERROR)
-        return binder.windows.add(binder, node)
-    if is_aggregate(context, node):
-        return aggregates.bind(binder, node)
+        return binder.windows.add(binder, node, match)
+    if match.routine.aggregation if match else is_aggregate(context, node):
+        return aggregates.bind(binder, node, match)
+    if match is not None:
+        _refuse_clauses(context, node)
+        return routine_calls.function(binder, node, match)
     if node.name in WINDOW_FUNCTIONS:
         raise context.error(node, f"window function {node.name} requires an OVER clause", sqlstate.WRONG_OBJECT_TYPE)
     require_plain(binder, node)
@@ -66,11 +80,41 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         return variadic.call(binder, node)
     if form is not None:
         return form(binder, node)
+    if len(node.args) == 1 and node.schema is None and not _is_built_in(context, node):
+        with suppress(ProgrammingError):  # ``name(row)`` is ``row.name``
+            return records.field(binder, syntax.Field(node.start, node.args[0], node.name))
     return binder.call(node, node.name, [records.argument(binder, a, node.name) for a in node.args])
 
 
+def _is_built_in(context: StatementContext, node: syntax.Call) -> bool:
+    """Whether a call may mean something other than a routine of the dictionary."""
+    if node.schema not in (None, *SYSTEM_SCHEMAS):
+        return _is_cast(context, node)
+    tables = (REGISTRY.functions, FORMS, AGGREGATE_NAMES, WINDOW_FUNCTIONS, context.functions, context.aggregates)
+    return any(bare_name(node.name) in names for names in tables) or _is_cast(context, node)
+
+
+def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
+    """``(value).name``, which may be the call of a routine."""
+    if node.name is None or not binder.context.dictionary.routines:
+        return records.field(binder, node)
+    return or_function(binder, lambda: records.field(binder, node), node.name, node.operand)
+
+
+def or_function(binder: ExpressionBinder, bind_field: Callable[[], Expr], name: str, row: syntax.Expression) -> Expr:
+    """The field of a row, or else the call of the routine of that name with the row."""
+    try:
+        return bind_field()
+    except ProgrammingError as error:
+        is_missing = error.sqlstate in (sqlstate.UNDEFINED_COLUMN, sqlstate.WRONG_OBJECT_TYPE)
+        if is_missing and routine_lookup.visible_routines(binder.context.names, None, name):
+            with suppress(ProgrammingError):
+                return bind(binder, syntax.Call(row.start, name, [row]))
+        raise
+
+
 def identified(context: StatementContext, node: syntax.Call) -> syntax.Call:
-    """The call under its function's own name. Only the system schemas have functions."""
+    """The call under its function's own name. Only the system schemas have built-in functions."""
     if node.schema is not None and node.schema not in SYSTEM_SCHEMAS:
         if node.schema not in context.names.schemas:
             raise context.error(node, f'schema "{node.schema}" does not exist', sqlstate.INVALID_SCHEMA_NAME)
@@ -86,9 +130,18 @@ def is_aggregate(context: StatementContext, node: syntax.Call) -> bool:
 
 def require_plain(binder: ExpressionBinder, node: syntax.Call) -> None:
     """Reject the clauses that only an aggregate takes."""
-    if not (node.is_star or node.is_distinct or node.order or node.filter is not None):
+    if _has_clauses(node):
+        require_function(binder, node)
+        _refuse_clauses(binder.context, node)
+
+
+def _has_clauses(node: syntax.Call) -> bool:
+    return bool(node.is_star or node.is_distinct or node.order or node.filter is not None)
+
+
+def _refuse_clauses(context: StatementContext, node: syntax.Call) -> None:
+    if not _has_clauses(node):
         return
-    require_function(binder, node)
     if node.is_star:
         clause = f"{node.name}(*)"
     elif node.is_distinct:
@@ -96,7 +149,7 @@ def require_plain(binder: ExpressionBinder, node: syntax.Call) -> None:
     else:
         clause = "WITHIN GROUP" if node.is_within_group else "ORDER BY" if node.order else "FILTER"
     message = f"{clause} specified, but {node.name} is not an aggregate function"
-    raise binder.context.error(node, message, sqlstate.WRONG_OBJECT_TYPE)
+    raise context.error(node, message, sqlstate.WRONG_OBJECT_TYPE)
 
 
 def require_function(binder: ExpressionBinder, node: syntax.Call) -> None:

@@ -73,7 +73,7 @@ from exdbsql.schema.types.sql_types import (
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.grouping import Grouping
-    from exdbsql.engine.query.binder.set_returning import SetCalls
+    from exdbsql.engine.query.binder.set_returning import Columns, SetCalls
     from exdbsql.engine.query.binder.windows import WindowCalls
 
 
@@ -148,7 +148,12 @@ class ExpressionBinder:
             return self.misplaced(node)
         if node.parts[-1] in system_columns.NAMES:
             return system_columns.resolve(self.scope, node)
-        return table_oid(self.scope, node) if node.parts[-1] == "tableoid" else self.scope.resolve(node)
+        if node.parts[-1] == "tableoid":
+            return table_oid(self.scope, node)
+        if len(node.parts) > 1 and self.context.dictionary.routines:
+            row = syntax.Star(node.start, node.parts[:-1], node.end)
+            return calls.or_function(self, lambda: self.scope.resolve(node), node.parts[-1], row)
+        return self.scope.resolve(node)
 
     def literal(self, node: syntax.String | syntax.Number) -> Expr:
         return self.context.literal(node)
@@ -364,7 +369,11 @@ class ExpressionBinder:
         return self.set_call(node, made, found)
 
     def set_call(self, node: syntax.Expression, made: Call, found: Resolved) -> Expr:
-        """The value of a set-returning function."""
+        """The value of a built-in set-returning function."""
+        return self.set_value(node, made, found.columns)
+
+    def set_value(self, node: syntax.Expression, made: Call, columns: Columns) -> Expr:
+        """The value of a call that returns a list of rows."""
         if self.sets is None:
             raise self.context.error(
                 node,
@@ -372,7 +381,7 @@ class ExpressionBinder:
                 sqlstate.FEATURE_NOT_SUPPORTED,
                 "move it into FROM",
             )
-        return self.sets.add(node, made, found)
+        return self.sets.add(node, made, columns)
 
     def add_aggregate(self, node: syntax.Call, call: AggregateCall) -> Expr:
         """The value of an aggregate over the rows of this clause's query."""
@@ -431,7 +440,7 @@ _METHODS: Final[Methods] = {
     syntax.Cast: casts.cast,
     syntax.Collate: texts.collate,
     syntax.Subscript: structures.subscript,
-    syntax.Field: records.field,
+    syntax.Field: calls.field,
     syntax.Call: calls.bind,
 }
 

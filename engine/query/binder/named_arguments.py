@@ -45,7 +45,7 @@ def positional(context: StatementContext, node: syntax.Call) -> syntax.Call:
     """The call with its arguments in order. A default fills each gap before the last argument."""
     if not any(isinstance(arg, syntax.NamedArgument) for arg in node.args):
         return node
-    named = _by_name(context, node)
+    named = by_name(context, node)
     parameters = [one.partition("=") for one in _PARAMETERS.get(node.name, "").split()]
     args = node.args[: len(node.args) - len(named)]
     for name, _, default in parameters[len(args) :]:
@@ -59,7 +59,8 @@ def positional(context: StatementContext, node: syntax.Call) -> syntax.Call:
     return replace(node, args=args)
 
 
-def _by_name(context: StatementContext, node: syntax.Call) -> dict[str, syntax.Expression]:
+def by_name(context: StatementContext, node: syntax.Call) -> dict[str, syntax.Expression]:
+    """The named arguments, which must come last and differ in name."""
     named: dict[str, syntax.Expression] = {}
     for arg in node.args:
         if isinstance(arg, syntax.NamedArgument):

@@ -8,14 +8,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 
-from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, ProjectSet, rewrite, walk
 from exdbsql.engine.query.library.record_values import as_records
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import record_of
+from exdbsql.schema.types.sql_types import SqlType, record_of
 from exdbsql.schema.values.record import Shape
+
+Columns = tuple[tuple[str, SqlType], ...]
 
 
 @dataclass(slots=True)
@@ -26,13 +27,11 @@ class SetCalls:
     rel: int
     calls: list[Expr] = field(default_factory=list)
 
-    def add(self, node: syntax.Node, call: Call, found: Resolved) -> Expr:
+    def add(self, node: syntax.Node, call: Call, columns: Columns) -> Expr:
         """Register a call and return its result column."""
-        if len(found.columns) != 1:
-            names = ("as_records", as_records), ("shape", Shape(found.columns))
-            call = Call(
-                record_of(found.columns), call.nullable, call.name, "as_records(shape, {0})", (call,), names=names
-            )
+        if len(columns) != 1:
+            names = ("as_records", as_records), ("shape", Shape(columns))
+            call = Call(record_of(columns), call.nullable, call.name, "as_records(shape, {0})", (call,), names=names)
         if call not in self.calls:
             self.calls.append(call)
         return Column(call.type, True, self.rel, self.calls.index(call), call.name)

@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.set_returning import SetCalls
-from exdbsql.engine.query.functions.signatures import Resolved
+from exdbsql.engine.query.binder.routine_calls import output_name
+from exdbsql.engine.query.binder.set_returning import Columns, SetCalls
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.library import json_records, jsonb_reading
@@ -18,7 +18,7 @@ from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, TEXT, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, TEXT, SqlType, record_of
 from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
@@ -44,12 +44,12 @@ class _OutermostCall(SetCalls):
     node: syntax.Node | None = None
     columns: tuple[OutputColumn, ...] = ()
 
-    def add(self, node: syntax.Node, call: Call, found: Resolved) -> Expr:
+    def add(self, node: syntax.Node, call: Call, columns: Columns) -> Expr:
         if self.node is None or node.start != self.node.start:
             message = "set-returning functions must appear at top level of FROM"
             raise self.context.error(node, message, sqlstate.FEATURE_NOT_SUPPORTED)
         self.calls.append(call)
-        self.columns = tuple(OutputColumn(name, t, True) for name, t in found.columns)
+        self.columns = tuple(OutputColumn(name, t, True) for name, t in columns)
         return Column(call.type, True, self.rel, 0, call.name)
 
 
@@ -88,14 +88,22 @@ class FunctionsInFrom:
             return self._records(binder, node, definitions)
         sets = _OutermostCall(self.context, self.context.new_rel(), node=node)
         binder.sets = sets
+        if definitions:
+            self.context.defined_rows[node] = record_of(self._defined(binder, node, definitions))
         expr = binder.bind(node)
-        name = column_name(node, expr)
+        name, routine = column_name(node, expr), self.context.called.get(node)
         if sets.calls:
             function = _Function(name, sets.calls[0], sets.columns, len(sets.columns) == 1)
         else:
             expr = operators.resolved(self.context, node, expr, TEXT) if expr.type is None else expr
             call = Call(expr.type, False, name, "[({0},)]", (expr,), strict=False)
             function = _Function(name, call, (OutputColumn(name, expr.type, expr.nullable),), is_scalar=True)
+        if routine is not None:
+            function = replace(function, columns=(replace(function.columns[0], name=output_name(routine) or name),))
+            if definitions and (len(routine.outputs) > 1 or expr.known_type.is_composite):
+                which = "with OUT parameters" if routine.result == "record" else "returning a named composite type"
+                message = f"a column definition list is redundant for a function {which}"
+                raise self.context.error(definitions[0], message, sqlstate.SYNTAX_ERROR)
         if function.is_scalar and expr.known_type.is_record:
             return self._expanded(binder, node, function, definitions)
         if definitions:

@@ -13,6 +13,7 @@ from exdbsql.engine.query.binder import aggregates, calls
 from exdbsql.engine.query.binder.aggregates import sort_key
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.grouping import Grouping
+from exdbsql.engine.query.binder.routine_lookup import Match
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Column, Const, Expr
@@ -79,11 +80,11 @@ class WindowCalls:
     def _inner(self, outer: ExpressionBinder) -> ExpressionBinder:
         return ExpressionBinder(self.context, outer.scope, outer.queries, "window function arguments", self.grouping)
 
-    def add(self, outer: ExpressionBinder, node: syntax.Call) -> Expr:
-        """Register a call and return its result column."""
+    def add(self, outer: ExpressionBinder, node: syntax.Call, match: Match | None) -> Expr:
+        """Register a call and return its result column. `match` is set for a routine of the dictionary."""
         assert node.over is not None
         inner = self._inner(outer)
-        call = self._call(inner, node, self._spec(inner, node.over, ()))
+        call = self._call(inner, node, self._spec(inner, node.over, ()), match)
         if call not in self.calls:
             self.calls.append(call)
         nullable = call.name not in (*_RANKS, "count", "regr_count")
@@ -91,11 +92,12 @@ class WindowCalls:
 
     # the function
 
-    def _call(self, inner: ExpressionBinder, node: syntax.Call, spec: WindowSpec) -> WindowCall:
+    def _call(self, inner: ExpressionBinder, node: syntax.Call, spec: WindowSpec, match: Match | None) -> WindowCall:
         context, name = self.context, node.name
         if node.is_within_group:
             raise context.unsupported(node, "OVER for an ordered-set aggregate")
-        if name not in WINDOW_FUNCTIONS and not calls.is_aggregate(context, node):
+        is_window = match is None and name in WINDOW_FUNCTIONS
+        if not is_window and not (match.routine.aggregation if match else calls.is_aggregate(context, node)):
             message = f"OVER specified, but {name} is not a window function nor an aggregate function"
             hint = did_you_mean(name, (*WINDOW_FUNCTIONS, *AGGREGATE_NAMES))
             raise context.error(node, message, sqlstate.WRONG_OBJECT_TYPE, hint)
@@ -103,10 +105,10 @@ class WindowCalls:
             raise context.unsupported(node, "DISTINCT in a window function")
         if node.order:
             raise context.unsupported(node, "ORDER BY in the arguments of a window function")
-        if name in WINDOW_FUNCTIONS:
+        if is_window:
             return self._window_function(inner, node, name, spec)
         filtering = ExpressionBinder(context, inner.scope, inner.queries, "FILTER", self.grouping)
-        aggregate = aggregates.bound_call(inner, filtering, node)
+        aggregate = aggregates.bound_call(inner, filtering, node, match)
         return WindowCall(aggregate.name, (), aggregate.type, spec, aggregate)
 
     def _window_function(self, inner: ExpressionBinder, node: syntax.Call, name: str, spec: WindowSpec) -> WindowCall:

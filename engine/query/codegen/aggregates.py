@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.fixed_point import FixedPoint
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, append_to_lists, nested_loops
+from exdbsql.engine.query.codegen.routine_calls import aggregate_function
 from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
 from exdbsql.engine.query.functions.aggregates import find_aggregate
@@ -35,7 +36,7 @@ class AggregateCompiler:
         inner = Frame(self.module, frame.lines, dict(frame.env))
         count = None
         if is_row_count(plan):
-            count = f"txn.count({self.module.store(plan.child.table)})"  # type: ignore[attr-defined]  # a Scan
+            count = f"{self.module.reader}.count({self.module.store(plan.child.table)})"  # type: ignore[attr-defined]  # a Scan
         elif plan.calls and not plan.keys and all(map(_is_plain_count, plan.calls)):
             count = self.streams.scans.count(plan.child, inner)
         if count is not None:
@@ -159,7 +160,7 @@ class AggregateCompiler:
                     f"if {pattern if _is_bare(pattern, compiler) else compiler.value(call.args[0])} is not None"
                 )
             return f"len([1 for {pattern} in {members} {' '.join(tests)}])" if tests else f"len({members})"
-        template = call.template
+        template = call.template if call.machine is None else f"{aggregate_function(compiler, call)}({{0}})"
         if not template:
             function = find_aggregate(call.name, call.args[0].type)
             assert function is not None

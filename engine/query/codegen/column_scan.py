@@ -54,7 +54,9 @@ def column_lists(found: ColumnScan, frame: Frame) -> list[str]:
     if names is None:
         definition = module.database.table(found.scan.table).definition
         made = [module.name(f"all_{definition.columns[i].name}") for i in found.positions]
-        module.root.add(f"{', '.join(made)}, = txn.columns({store}, {', '.join(map(str, found.positions))})")
+        module.root.add(
+            f"{', '.join(made)}, = {module.reader}.columns({store}, {', '.join(map(str, found.positions))})"
+        )
         names = module.hoisted[key] = " ".join(made)
     return names.split()
 

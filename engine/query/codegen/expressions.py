@@ -15,7 +15,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.codegen import constants, deep
+from exdbsql.engine.query.codegen import constants, deep, routine_calls
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.functions import missing_years
 from exdbsql.engine.query.ir.expressions import (
@@ -108,7 +108,7 @@ class ExpressionCompiler:
             case Const():
                 return self.module.constant(expr.value)
             case Call():
-                return self._call(expr)
+                return self.call(expr) if expr.routine is None else routine_calls.call_code(self, expr)
             case Case():
                 return self._case(expr)
             case Coalesce():
@@ -195,7 +195,8 @@ class ExpressionCompiler:
         used = [test for test in tests if not test.lstrip("-").isdigit()]  # Python warns of ``1 is None``
         return " | ".join(f"({test} is None)" for test in used), list(codes)
 
-    def _call(self, expr: Call) -> str:
+    def call(self, expr: Call) -> str:
+        """Source of a call whose template is complete."""
         if expr.name in missing_years.CONSUMERS:
             expr = missing_years.tolerating_missing_year(expr)
         if expr.template in _TO_FLOAT and isinstance(expr.args[0], Param):

@@ -11,6 +11,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.module import Module, indented
+from exdbsql.engine.query.codegen.routine_calls import keep_reads_stable
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Update
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
@@ -32,6 +33,8 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     """Generate and compile the function of a bound statement."""
     module = Module(database, folds=True)
     module.pipelined.analyse(bound)
+    if database.dictionary.routines:
+        keep_reads_stable(module, bound)
     rows = RowsCompiler(module)
     if isinstance(bound.change, (Update, Delete)):
         rows.streams.scans.expect_change(bound.change.source)

@@ -28,6 +28,7 @@ class Module(Namespace):
         folds: whether it may compute constants before its loops.
         scanned: the tables of relations, as far as they are compiled.
         pipelined: the plan nodes that produce their rows on demand.
+        reader: the variable through which it reads tables.
     """
 
     database: Catalog
@@ -39,6 +40,7 @@ class Module(Namespace):
     hoisted: dict[Any, str] = field(default_factory=dict)
     scanned: dict[int, str] = field(default_factory=dict)
     pipelined: Pipelining = field(default_factory=Pipelining)
+    reader: str = "txn"
 
     def __post_init__(self) -> None:
         self.root = Frame(self)

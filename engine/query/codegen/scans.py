@@ -98,7 +98,7 @@ class ScanCompiler:
             return self._by_key(plan, access, frame)
         elif access is not None:
             found = self._found(plan, frame, demand, items=False)
-        elif demand.count and frame is self.module.root:
+        elif demand.count and frame is self.module.root and self.module.reader == "txn":
             found = f"{self.module.bind('scan_lazily', scan_lazily)}(txn, {self.module.store(plan.table)})"
         else:
             found, filters = self._rows_and_filters(plan)
@@ -107,7 +107,7 @@ class ScanCompiler:
 
     def count(self, plan: Plan, frame: Frame) -> str | None:
         """Return the variable that has the number of rows of a stream, or None if no index can count them."""
-        if not isinstance(plan, Scan) or plan.filters:
+        if not isinstance(plan, Scan) or plan.filters or self.module.reader != "txn":
             return None
         found = index_range(plan, self.module, self.streams.expressions(frame).value, "txn.by_table")
         if found is None:
@@ -121,7 +121,7 @@ class ScanCompiler:
 
     def _filtered(self, plan: Scan, frame: Frame) -> str:
         """The variable of an iterator over the rows that pass the filters, or "" if the loop must test them."""
-        if not _has_simple_filters(plan):
+        if self.module.reader != "txn" or not _has_simple_filters(plan):
             return ""
         by_key = self._filtered_by_key(plan, frame)
         if plan.access is not None and not by_key:
@@ -177,14 +177,17 @@ class ScanCompiler:
         key = ("rows", table)
         if key not in self.module.hoisted:
             store = self.module.store(table)
-            self.module.hoisted[key] = self.module.root.assign(f"rows_{table}", f"txn.scan({store})")
+            self.module.hoisted[key] = self.module.root.assign(f"rows_{table}", f"{self.module.reader}.scan({store})")
         return self.module.hoisted[key]
 
     def _by_key(self, plan: Scan, access: PointAccess, frame: Frame) -> list[str]:
         compiler = self.streams.expressions(frame)
         key = self.streams.iterable(key_of(access.key, compiler), access.key, frame)
         name = self.streams.variable(plan.rel, plan.alias, frame)
-        loop = [f"for {name} in (txn.get({self.module.store(plan.table)}, {key}),)", f"if {name} is not None"]
+        loop = [
+            f"for {name} in ({self.module.reader}.get({self.module.store(plan.table)}, {key}),)",
+            f"if {name} is not None",
+        ]
         return loop + self.streams.conditions(plan.filters, frame)
 
     def _keyed(self, plan: Scan, frame: Frame) -> list[str]:
@@ -201,7 +204,7 @@ class ScanCompiler:
     def _all_keyed_rows(self, table: str) -> str:
         key = ("keyed rows", table)
         if key not in self.module.hoisted:
-            rows = f"[row + (key,) for key, row in txn.items({self.module.store(table)})]"
+            rows = f"[row + (key,) for key, row in {self.module.reader}.items({self.module.store(table)})]"
             self.module.hoisted[key] = self.module.root.assign(f"rows_{table}", rows)
         return self.module.hoisted[key]
 
@@ -212,7 +215,7 @@ class ScanCompiler:
             case SeekAccess() as access:
                 suffix = "_items" if items else ""
                 index = self.module.index(plan.table, access.index)
-                call = f"txn.seek{suffix}({index}, {key_of(access.key, compiler)})"
+                call = f"{self.module.reader}.seek{suffix}({index}, {key_of(access.key, compiler)})"
                 if demand.is_exact:
                     call = f"islice({call}, {demand.count})"
                 code = self._unless_null(call, access.key, compiler)
@@ -234,10 +237,10 @@ class ScanCompiler:
         if len(access.key) > 1:
             keys = f"list({keys})"
         if access.index is None:
-            call = f"txn.get_many({self.module.store(plan.table)}, {keys})"
+            call = f"{self.module.reader}.get_many({self.module.store(plan.table)}, {keys})"
         else:
             suffix = "_items" if items else ""
-            call = f"txn.seek_many{suffix}({self.module.index(plan.table, access.index)}, {keys})"
+            call = f"{self.module.reader}.seek_many{suffix}({self.module.index(plan.table, access.index)}, {keys})"
         single = [None if is_list else e for e, is_list in zip(access.key, access.lists, strict=True)]
         return self._unless_null(call, single, compiler)
 
@@ -264,7 +267,7 @@ class ScanCompiler:
         prefix = [compiler.value(e) for e in access.prefix]
         if access.pattern is not None:
             given = f"({''.join(f'{code}, ' for code in prefix)})"
-            call = f"rows_like(txn, {index}, {given}, {compiler.value(access.pattern)}{', True' if items else ''})"
+            call = f"rows_like({self.module.reader}, {index}, {given}, {compiler.value(access.pattern)}{', True' if items else ''})"
         else:
             low = self._bound(access.low, prefix, plan, access, compiler)
             high = self._bound(access.high, prefix, plan, access, compiler)
@@ -273,7 +276,7 @@ class ScanCompiler:
             rest += "" if access.nulls else ", False"
             if hint and not items:
                 rest = f", {access.reverse}, {access.nulls}{hint}"
-            call = f"txn.range{'_items' if items else ''}({index}, {low}, {high}, {flags}{rest})"
+            call = f"{self.module.reader}.range{'_items' if items else ''}({index}, {low}, {high}, {flags}{rest})"
         return self._unless_null(call, [*access.prefix, *bounds], compiler)
 
     def _bound(
@@ -296,7 +299,7 @@ class ScanCompiler:
             keys = f"zip({keys})"
         low, high = (f"({compiler.value(e)},)" if e is not None else "()" for e in (access.low, access.high))
         flags = f"{access.low_inclusive}, {access.high_inclusive}"
-        return f"ranges(txn, {index}, {keys}, {low}, {high}, {flags}{', True' if items else ''})"
+        return f"ranges({self.module.reader}, {index}, {keys}, {low}, {high}, {flags}{', True' if items else ''})"
 
     # hash tables
 

@@ -14,6 +14,7 @@ from exdbsql.engine.query.codegen.aggregates import null_tested
 from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, ColumnScan, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.routine_calls import aggregate_function
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.functions.user_aggregates import UserAggregateRunner
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Param
@@ -235,6 +236,8 @@ class _Ordering:
         if any(a.known_type.name == NUMERIC.name for a in aggregate.args):
             self.module.numeric = True
         template = aggregate.template
+        if aggregate.machine is not None:
+            template = f"{aggregate_function(self.expressions, aggregate)}({{0}})"
         if not template:
             function = find_aggregate(aggregate.name, aggregate.args[0].type if aggregate.args else None)
             assert function is not None
@@ -257,6 +260,8 @@ class _Ordering:
 
     def _moving(self, kind: str, aggregate: AggregateCall) -> list[str]:
         """What goes on from one frame to the next, where there is such a thing."""
+        if aggregate.machine is not None:
+            return [aggregate_function(self.expressions, aggregate)]
         own = next((run for _, run in aggregate.names if isinstance(run, UserAggregateRunner)), None)
         moving = own.moving if own is not None else GROWING.get(aggregate.name) or GROWING.get(kind)
         return [] if moving is None else [self.module.bind(f"moving_{aggregate.name}", moving)]

@@ -15,6 +15,7 @@ from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.ir.plan import Plan
+    from exdbsql.engine.txn.routine_host import RoutineCall
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +74,7 @@ class Call(Expr):
         strict: NULL if any argument is NULL; otherwise the template deals with None.
         checked: the result is checked against the range of the type (22003).
         names: objects that the template refers to, beside those of the runtime. The names are local to the template.
+        routine: the routine of the dictionary that the template calls as ``routine``.
     """
 
     name: str
@@ -81,6 +83,7 @@ class Call(Expr):
     strict: bool = True
     checked: bool = False
     names: tuple[tuple[str, Any], ...] = ()
+    routine: RoutineCall | None = None
 
 
 @dataclass(frozen=True, slots=True)

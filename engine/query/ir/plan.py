@@ -216,6 +216,21 @@ class SortKey:
 
 
 @dataclass(frozen=True, slots=True)
+class StateMachine:
+    """The functions of an aggregate from CREATE AGGREGATE. `walk` does not enter it.
+
+    They read relation `rel`, which has the state and then the `width` arguments. `is_strict` applies to `step`.
+    """
+
+    rel: int
+    width: int
+    initial: Any
+    step: Expr
+    is_strict: bool
+    final: Expr
+
+
+@dataclass(frozen=True, slots=True)
 class AggregateCall:
     """One aggregate of an Aggregate node; `args` empty is count(*).
 
@@ -233,6 +248,7 @@ class AggregateCall:
     nulls: str = "skip"
     direct: tuple[Expr, ...] = ()
     names: tuple[tuple[str, Any], ...] = ()
+    machine: StateMachine | None = None
 
 
 @dataclass(frozen=True, slots=True)

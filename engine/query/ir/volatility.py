@@ -5,10 +5,13 @@ A non-volatile result may be reused. A volatile function must be called exactly 
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Call
-from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.query.ir.plan import AggregateCall, walk
+from exdbsql.engine.query.ir.statements import BoundStatement, as_tuple
+from exdbsql.schema.model.routines import Routine
 
 VOLATILE: Final = frozenset(
     {
@@ -36,7 +39,7 @@ _WITH_EFFECTS: Final = ("nextval", "setval", "pg_notify", "pg_advisory_", "pg_tr
 
 def gives_the_same(value: Any) -> bool:
     """Whether all functions that are called in a plan or an expression give the same for the same."""
-    if is_volatile(value):
+    if is_volatile(value) or any(called_routines(value)):  # Even a stable routine may send notices.
         return False
     functions = [function for item in walk(value) if isinstance(item, Call) for _, function in item.names]
     return all(
@@ -46,12 +49,41 @@ def gives_the_same(value: Any) -> bool:
 
 def is_volatile(value: Any) -> bool:
     """Whether one of ours is called that need not; the program's functions are taken to give the same."""
-    return any(isinstance(item, Call) and (item.name in VOLATILE or "txn." in item.template) for item in walk(value))
+    return any(needs_session(item) or _is_volatile_routine(item) for item in walk(value))
+
+
+def needs_session(item: object) -> bool:
+    """Whether a node is the call of a built-in function that is volatile or reads the session's state."""
+    return isinstance(item, Call) and (item.name in VOLATILE or "txn." in item.template)
+
+
+def evaluated_parts(bound: BoundStatement) -> tuple[Any, ...]:
+    """All plans and expressions of a statement, for `walk`."""
+    rows = tuple((change.row.checks, change.row.generated) for change in bound.changes)
+    return as_tuple((bound.query, bound.change, bound.tables)), rows
+
+
+def called_routines(value: Any) -> Iterator[Routine]:
+    """The routines of the dictionary that a plan or an expression calls."""
+    for item in walk(value):
+        if isinstance(item, Call):
+            if item.routine is not None:
+                yield item.routine.routine
+        elif isinstance(item, AggregateCall) and item.machine is not None:
+            yield from called_routines((item.machine.step, item.machine.final))
+
+
+def _is_volatile_routine(item: object) -> bool:
+    if isinstance(item, Call):
+        return item.routine is not None and item.routine.routine.volatility == "volatile"
+    machine = item.machine if isinstance(item, AggregateCall) else None
+    return machine is not None and differs_per_call((machine.step, machine.final))
 
 
 def differs_per_call(value: Any) -> bool:
     """Like `is_volatile`, but without the functions that only read the session's state, such as ``current_user``."""
     return any(
-        isinstance(item, Call) and (item.name in VOLATILE or item.name.startswith(_WITH_EFFECTS))
+        _is_volatile_routine(item)
+        or (isinstance(item, Call) and (item.name in VOLATILE or item.name.startswith(_WITH_EFFECTS)))
         for item in walk(value)
     )

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
-from exdbsql.engine.query.ir.expressions import Column, Const, Expr, Param, null
-from exdbsql.engine.query.ir.plan import Cut, Derived, Limit, Plan, Project, Sort, With, walk
+from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Param, null
+from exdbsql.engine.query.ir.plan import Cut, Derived, Limit, Plan, Project, Sort, With, rewrite, walk
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.common import map_plans
 
@@ -54,9 +54,15 @@ def _projection(plan: Plan) -> tuple[Project | None, set[int]]:
 
 
 def _can_omit(expr: Expr) -> bool:
-    if isinstance(expr, (Const, Param)) or not gives_the_same(expr):
+    if isinstance(expr, (Const, Param)) or not gives_the_same(rewrite(expr, _without_stable_routine)):
         return False
     return not any(isinstance(part, Limit) and part.locks for part in walk(expr))
+
+
+def _without_stable_routine(expr: Expr) -> Expr | None:
+    if isinstance(expr, Call) and expr.routine is not None and expr.routine.routine.volatility != "volatile":
+        return replace(expr, routine=None, args=rewrite(expr.args, _without_stable_routine))
+    return None
 
 
 def _omitting(plan: Plan, positions: set[int]) -> Plan:

@@ -38,7 +38,7 @@ def column_name(node: syntax.Expression, bound: Expr) -> str:
             case syntax.ColumnRef(parts=[*_, name]) | syntax.Star(parts=[*_, name]) | syntax.Field(name=str(name)):
                 return bare_name(name)
             case syntax.Call():
-                return _function_name(node.name, bound)
+                return _function_name(bare_name(node.name), bound)
             case syntax.ValueKeyword(name=name):
                 return name
             case syntax.Subscript() | syntax.Collate() | syntax.Field():
@@ -65,7 +65,9 @@ def column_name(node: syntax.Expression, bound: Expr) -> str:
 def _function_name(written: str, bound: Expr) -> str:
     """A user-defined function keeps its name, even if that is another dialect's name of a built-in function."""
     name = other_dialects.column_name(written)
-    is_own = name != written and any(isinstance(part, (Call, Column)) and part.name == written for part in walk(bound))
+    is_own = name != written and any(
+        isinstance(part, (Call, Column)) and part.name.rpartition(".")[2] == written for part in walk(bound)
+    )
     return written if is_own else name
 
 

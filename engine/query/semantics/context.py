@@ -13,14 +13,16 @@ from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.parser.lexical import Literal, read_literal
 from exdbsql.engine.query.parser.literal_lists import Runs
 from exdbsql.engine.query.semantics.name_log import NameLog
+from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.variables import VariableUses
-from exdbsql.engine.txn.routine_host import Variable
+from exdbsql.engine.txn.routine_host import RoutineCall, Variable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
@@ -70,6 +72,10 @@ class StatementContext:
         only_checks: the plan of a stored view is made only to validate the view or to find its columns.
         session_names: in the query of a view, the names of the session. The system catalogs show its database.
         variables: set for a statement of a routine, which has no lifted literals and no other parameters.
+        called: the routine of the dictionary that each call means.
+        defined_rows: the type that a column definition list gives to a call in FROM.
+        procedure: the procedure of a CALL statement.
+        inlining: the functions whose bodies are being bound in place of their calls.
     """
 
     text: str
@@ -93,6 +99,10 @@ class StatementContext:
     made: dict[str, Any] = field(default_factory=dict)
     session_names: Names | None = None
     variables: VariableUses | None = None
+    called: dict[syntax.Node, Routine] = field(default_factory=dict)
+    defined_rows: dict[syntax.Node, SqlType] = field(default_factory=dict)
+    procedure: RoutineCall | None = None
+    inlining: tuple[Routine, ...] = ()
     names: Names = field(init=False)
 
     def __post_init__(self) -> None:
@@ -115,7 +125,16 @@ class StatementContext:
         context.placeholders.count = len(context.slots)
         for variable in variables.uses:
             context.variable(variable)
+        if isinstance(arguments := variables.variables, SqlArguments):
+            if arguments.has_stored_names:
+                context.use_stored_names()
+            if arguments.takes_one_row and isinstance(parsed.tree, syntax.Query) and parsed.tree.limit is None:
+                parsed.tree.limit = syntax.Number(-1, "1")
         return context
+
+    def use_stored_names(self) -> None:
+        """Resolve names as in a stored definition from now on."""
+        self.session_names, self.names = self.session_names or self.names, Names(self.dictionary, STORED_PATH)
 
     def new_rel(self) -> int:
         """A relation number not used yet."""
@@ -157,9 +176,12 @@ class StatementContext:
         self.slots[slot].reuse()
         return Param(self.slots[slot].type, True, slot)
 
-    def variable(self, variable: Variable) -> Param:
-        """The parameter of a routine's variable."""
+    def variable(self, variable: Variable) -> Expr:
+        """The value of a routine's variable."""
         assert self.variables is not None
+        if self.variables.values is not None:
+            position: int = variable.key
+            return self.variables.values[position]
         slot, kind = self.variables.slot(variable), base_and_domain(variable.type)[0]
         if slot == len(self.slots):
             self.slots.append(Slot(kind, given=True))

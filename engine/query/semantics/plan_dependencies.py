@@ -42,8 +42,8 @@ class PlanDependencies:
         linked = (name for table, removes in changed for name in _linked(dictionary, table, removes=removes))
         needed = _with_references(dictionary, looked_up).union(linked)
         self._path = names.path
-        self._visible = names.searched, dictionary.hidden
-        self._states = {name: _state(definitions, names, name) for name in needed}
+        self._visible = names.searched, dictionary.hidden, bool(dictionary.routines)
+        self._states = {name: (_state(definitions, names, name), dictionary.routines.get(name)) for name in needed}
         self.definitions = Definitions(dictionary, {name: tables[name] for name in needed if name in tables})
         self._indexes = [index for store in self.definitions.tables.values() for index in store.indexes.values()]
 
@@ -58,8 +58,10 @@ class PlanDependencies:
         if self.is_general:
             return definitions.dictionary is self.definitions.dictionary
         names = names or Names(definitions.dictionary, self._path)
-        return self._visible == (names.searched, definitions.dictionary.hidden) and all(
-            _state(definitions, names, name) == state for name, state in self._states.items()
+        dictionary = definitions.dictionary
+        return self._visible == (names.searched, dictionary.hidden, bool(dictionary.routines)) and all(
+            (_state(definitions, names, name), dictionary.routines.get(name)) == state
+            for name, state in self._states.items()
         )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -19,12 +20,14 @@ class VariableUses:
         tables: the row types of the transition tables, by name. Their rows are the first parameters.
         uses: the variables of the remaining parameters.
         results: the types of result columns that are untyped literals.
+        values: in an inlined function, the expression for each key. Its variables are no parameters.
     """
 
     variables: Variables
     tables: Mapping[str, SqlType] = field(default_factory=dict)
     uses: list[Variable] = field(default_factory=list)
     results: Sequence[SqlType] = ()
+    values: Sequence[Expr] | None = None
     _named: dict[tuple[str, ...], tuple[Variable, int] | None] = field(default_factory=dict)
     _numbered: dict[int, Variable | None] = field(default_factory=dict)
 

@@ -1,0 +1,62 @@
+"""Generates the code that calls routines and runs the aggregates of CREATE AGGREGATE.
+
+A routine is looked up when a run first calls it. A routine that is never called is therefore never compiled.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Param
+from exdbsql.engine.query.ir.plan import AggregateCall, Scan, walk
+from exdbsql.engine.query.ir.statements import BoundStatement
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, is_volatile
+from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate, kept
+from exdbsql.engine.txn.statement_reads import StatementReads
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
+
+
+def keep_reads_stable(module: Module, bound: BoundStatement) -> None:
+    """Hide from a statement's scans what the routines that it calls write."""
+    parts = evaluated_parts(bound)
+    tables = {part.table for part in walk(parts) if isinstance(part, Scan)}
+    if tables and any(routine.volatility == "volatile" for routine in called_routines(parts)):
+        made = f"{module.bind('StatementReads', StatementReads)}(txn, {module.bind('tables', tables)})"
+        module.reader = module.root.assign("reader", made)
+
+
+def call_code(compiler: ExpressionCompiler, call: Call) -> str:
+    """Source of the call of a routine. A stable call that reads no row runs at most once for a statement."""
+    module = compiler.module
+    assert call.routine is not None
+    callee = module.hoisted.get(("routine", call.routine))
+    if callee is None:
+        found = module.root.assign(f"routine_{call.name}", "[None]")
+        finder = module.bind(f"find_{call.name}", Callee(call.routine, module.database.dictionary).find)
+        callee = module.hoisted["routine", call.routine] = f"({found}[0] or {finder}(txn, {found}))"
+    code = compiler.call(replace(call, template=call.template.replace("routine(", f"{callee}(", 1)))
+    if not module.folds or is_volatile(call) or not all(isinstance(p, (Call, Param, Const, Clock)) for p in walk(call)):
+        return code
+    result = module.hoisted.get(("result", call))
+    if result is None:
+        result = module.hoisted["result", call] = module.root.assign("result", "[]")
+    return f"({result}[0] if {result} else {module.bind('kept', kept)}({result}, {code}))"
+
+
+def aggregate_function(compiler: ExpressionCompiler, call: AggregateCall) -> str:
+    """The variable of the `RoutineAggregate` of a call."""
+    module: Module = compiler.module
+    machine = call.machine
+    assert machine is not None
+    if ("aggregate", machine) not in module.hoisted:
+        row = module.name("state")
+        inner = type(compiler)(Frame(module, module.root.lines, {machine.rel: row}), compiler.subqueries)
+        step, final = (f"lambda {row}: {inner.value(expr)}" for expr in (machine.step, machine.final))
+        arguments = f"{machine.width}, {module.constant(machine.initial)}, {step}, {machine.is_strict}, {final}"
+        made = f"{module.bind('RoutineAggregate', RoutineAggregate)}({arguments})"
+        module.hoisted["aggregate", machine] = module.root.assign(f"aggregate_{call.name}", made)
+    return module.hoisted["aggregate", machine]

@@ -1,0 +1,54 @@
+"""The statements and the variables of a routine in the language SQL."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from exdbsql.engine.txn.routine_host import RoutineCall, Variable
+from exdbsql.schema.base.statements import StatementText, split_statements
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import SearchPath, split_identifiers
+
+
+def body_statements(routine: Routine) -> list[StatementText]:
+    """The statements of a body. ``RETURN x`` is ``SELECT x``."""
+    return split_statements(f"SELECT {routine.body}" if routine.body_form == "return" else routine.body)
+
+
+def own_path(routine: Routine) -> SearchPath:
+    """The search path of a routine that runs without a session: that of its SET clause, or else its schema and public."""
+    database, schema, _ = split_name(routine.name)
+    setting = dict(routine.settings).get("search_path")
+    schemas = (schema, PUBLIC_SCHEMA) if setting is None else split_identifiers(setting, ",")
+    return SearchPath(database, tuple(one for one in schemas if one != "$user"), is_stored=True)
+
+
+class SqlArguments:
+    """The inputs of a call as `Variables`. Their keys are their positions.
+
+    Attributes:
+        has_stored_names: whether the names of the body were resolved when the routine was created.
+        takes_one_row: whether a query may stop after its first row.
+    """
+
+    on_conflict = "use_column"
+
+    def __init__(self, call: RoutineCall, *, takes_one_row: bool = False) -> None:
+        self.has_stored_names = call.routine.body_form != "string"
+        self.takes_one_row = takes_one_row
+        pairs = zip(call.routine.arguments, call.argument_types, strict=True)
+        inputs = [(one.name, kind) for one, kind in pairs if one.mode not in ("out", "table")]
+        self._name = bare_name(call.routine.name)
+        self._inputs = [Variable(at, kind) for at, (_, kind) in enumerate(inputs)]
+        self._named = {name: self._inputs[at] for at, (name, _) in enumerate(inputs) if name}
+
+    def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
+        """As `Variables.named`. The routine's name may qualify an argument."""
+        if len(parts) > 1 and parts[0] == self._name and parts[1] in self._named:
+            return self._named[parts[1]], 2
+        return (self._named[parts[0]], 1) if parts[0] in self._named else None
+
+    def numbered(self, number: int) -> Variable | None:
+        """As `Variables.numbered`."""
+        return self._inputs[number - 1] if number <= len(self._inputs) else None
