@@ -27,6 +27,7 @@ from exdbsql.engine.txn.serializable import (
 from exdbsql.engine.txn.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.errors import ConflictError, Error, InternalError
 from exdbsql.schema.model.ddl_statements import DdlStatement
@@ -151,6 +152,8 @@ class Database(EngineState):
         if transaction.emptied:
             reads = commits.with_replaced_tables(reads or {}, transaction)
         write_set = write_set_of(replicated, transaction.position, serialize_reads(reads) if reads else ())
+        if transaction.waivers:
+            write_set.waivers = waivers_of(transaction, REPLICATED)
         prepared = PreparedCommit(write_set, local, local_reads)
         if announce is not None:
             announce(prepared)

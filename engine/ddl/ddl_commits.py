@@ -34,6 +34,7 @@ from exdbsql.engine.txn.serializable import SerializableTransaction, check_pendi
 from exdbsql.engine.txn.serialized_read_set import certify_reads, serialize_reads
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
@@ -88,7 +89,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
             {store.definition.id: writes for store, writes in placed},
             lambda one: one in database.tables_by_id and database.tables_by_id[one].changed_at > transaction.snapshot,
         )
-        _check_rows(database, schema_change, placed, transaction.snapshot, transaction)
+        _check_rows(database, schema_change, placed, transaction, transaction)
         database.check_rewrite(schema_change.dropped, schema_change.added, placed)
         dots = new_dots(database.origin, placed)
         redo, version = database.redo, -1
@@ -123,6 +124,7 @@ def _check_conflicts(
 ) -> None:
     """Check what the transaction has read and written against the committed tables, as they are before its DDL."""
     commits.check_replaced_tables(transaction)
+    refuse_distributed_orphans(transaction)
     snapshot = transaction.snapshot
     for store, writes in changes:
         origin, altered = catalog.origin_of(store), catalog.altered.get(store.definition.id)
@@ -140,7 +142,7 @@ def _check_conflicts(
 
 
 def _check_rows(
-    database: EngineState, schema_change: SchemaChange, placed: Changes, snapshot: int, holder: object
+    database: EngineState, schema_change: SchemaChange, placed: Changes, transaction: Transaction, holder: object
 ) -> None:
     """Check written rows against the unique and foreign keys of the resulting tables."""
     for store, writes in placed:
@@ -151,9 +153,9 @@ def _check_rows(
         schema_change.links,
         [store for store, _ in placed],
         database.tables_by_id,
-        lambda store: store.changed_at > snapshot or bool(store.reserved),
+        lambda store: store.changed_at > transaction.snapshot or bool(store.reserved),
     )
-    commits.check_references(links, placed, None, holder)
+    commits.check_references(links, placed, None, holder, waivers_of(transaction))
 
 
 def public_reads(catalog: PrivateCatalog, reads: ReadSet) -> ReadSet:
@@ -193,7 +195,7 @@ def prepare_with_ddl(
         catalog.moved_sequences,
         transaction.given_values.renumber,
     )
-    write_set = write_set_of(replicated, transaction.position, guarded)
+    write_set = write_set_of(replicated, transaction.position, guarded, waivers_of(transaction, REPLICATED))
     prepared = PreparedCommit(write_set, local, local_part(reads) or None, definitions)
     if announce is not None:
         announce(prepared)
@@ -203,7 +205,7 @@ def prepare_with_ddl(
         _check_conflicts(database, transaction, catalog, changes, prepared)
         if local:  # certification checks the replicated rows, and cannot see these
             schema_change = prepare_schema_change(database, resolved, {}, lambda table: table.kind is not REPLICATED)
-            _check_rows(database, schema_change, schema_change.placed(local), transaction.snapshot, prepared)
+            _check_rows(database, schema_change, schema_change.placed(local), transaction, prepared)
             prepared.reserved_in = commits.reserve(local, prepared, catalog.links)
         if prepared.local_reads:
             database.pending_reads[prepared] = prepared.local_reads
@@ -276,7 +278,7 @@ def _certified(
         schema_change = prepare_schema_change(database, resolved, written, builder=builder)
     ids, snapshot = schema_change.ids, write_set.snapshot_position
     tables = tuple(TableWrites(ids.get(one.table_id, one.table_id), one.shape, one.rows) for one in write_set.tables)
-    rows = WriteSet(snapshot, tables)
+    rows = WriteSet(snapshot, tables, (), write_set.waivers)
 
     @cache
     def has_changed(table_id: int) -> bool:

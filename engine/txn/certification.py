@@ -7,7 +7,8 @@ transaction is aborted if:
 2. Its snapshot is more than `WINDOW` positions old, and so outside the history.
 3. One of its tables was dropped or has a different shape.
 4. Another row has one of its unique values at this position. This check is deterministic and has no false conflicts.
-5. It would violate a foreign key at this position (:mod:`exdbsql.engine.txn.foreign_key_checks`).
+5. It would violate a foreign key at this position, with a value that it has not waived
+   (:mod:`exdbsql.engine.txn.foreign_key_checks`).
 6. It is SERIALIZABLE, and the log changed data that it read (:mod:`exdbsql.engine.txn.serialized_read_set`). This rule
    precedes 4 and 5, so a phantom row causes a retry instead of a constraint violation.
 
@@ -220,7 +221,7 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
         if violation is not None:
             return violation
     if database.links:
-        violated = reference_violation(database.links, resolve(database, write_set))
+        violated = reference_violation(database.links, resolve(database, write_set), None, write_set.waivers)
         if violated is not None:
             return violated
     return None

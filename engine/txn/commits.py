@@ -14,12 +14,13 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
-from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
+from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Waivers
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
@@ -120,6 +121,8 @@ def check_commit(
     if transaction.shared is not None:
         for store, reads in transaction.shared.items():
             check_first_committer(store, dict.fromkeys(reads.keys), transaction.snapshot)
+    if transaction.waivers:
+        refuse_distributed_orphans(transaction)
     if transaction.emptied:
         check_replaced_tables(transaction)
     snapshot, has_one_snapshot = transaction.snapshot, transaction.has_one_snapshot
@@ -140,7 +143,7 @@ def check_commit(
                 constraints.check_reservations(store, writes, holder)
     # Conflicts come first, as in certification, because a retry may meet no violation.
     if (has_node_local_rows or not is_proven) and links.outgoing:
-        check_references(links, changes, snapshot if has_one_snapshot else None, holder)
+        check_references(links, changes, snapshot if has_one_snapshot else None, holder, waivers_of(transaction))
 
 
 def check_replaced_tables(transaction: Transaction) -> None:
@@ -158,7 +161,13 @@ def with_replaced_tables(reads: ReadSet, transaction: Transaction) -> ReadSet:
 
 
 def check_references(
-    links: ForeignKeyGraph, changes: Changes, snapshot: int | None, holder: object, *, runs_again: bool = True
+    links: ForeignKeyGraph,
+    changes: Changes,
+    snapshot: int | None,
+    holder: object,
+    waivers: Waivers = NO_WAIVERS,
+    *,
+    runs_again: bool = True,
 ) -> None:
     """The foreign keys, against the newest rows and what other holders have reserved. `runs_again`: see
     `reference_violation`.
@@ -173,7 +182,7 @@ def check_references(
         for key in writes if store.reserved.relied else ():
             if store.reserved.is_relied_on(key, holder):
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
-    violation = reference_violation(links, changes, snapshot, runs_again=runs_again)
+    violation = reference_violation(links, changes, snapshot, waivers, runs_again=runs_again)
     if violation is not None:
         raise violation
 

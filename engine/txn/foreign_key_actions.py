@@ -6,11 +6,13 @@
 2. Each immediate foreign key is checked. Neither a row left by NO ACTION nor a written row may reference a missing
    value.
 
-Both steps use the transaction's view. Concurrent changes and deferred constraints are checked at commit
+Both steps skip the tables whose keys are not enforced (:mod:`exdbsql.engine.txn.waivers`).
+They use the transaction's view. Concurrent changes and deferred constraints are checked at commit
 (:mod:`exdbsql.engine.txn.foreign_key_checks`).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +20,8 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
+from exdbsql.engine.txn.waivers import is_enforced, waive, waivers_of
+from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.table import ReferentialAction
 
@@ -57,7 +61,9 @@ def settle_statement(transaction: "Transaction", links: ForeignKeyGraph, undo: S
         ]
         done, placed = len(undo), placed + len(moves)
         for reference, gone in removed:
-            if gone:
+            if not is_enforced(transaction, reference.parent):
+                waive(transaction, reference, gone)
+            elif gone:
                 _act(transaction, links, reference, gone, left.setdefault(reference, {}))
     for reference, gone in left.items():
         if gone and not transaction.deferral.is_deferred(reference.key):
@@ -68,10 +74,25 @@ def settle_statement(transaction: "Transaction", links: ForeignKeyGraph, undo: S
             written.setdefault(overlay, []).extend(keys)
     for overlay, wanted in written.items():
         for reference in links.outgoing[overlay.store]:
-            if not transaction.deferral.is_deferred(reference.key):
-                check_parents(transaction, reference, rows_to_check(transaction, reference, overlay, wanted))
-                if not reference.key.is_valid:
-                    check_parents(transaction, reference, _written_again(overlay, undo[start:]))
+            if not is_enforced(transaction, overlay.store):
+                waive(transaction, reference, map(reference.child_value, filter(None, map(overlay.writes.get, wanted))))
+            elif not transaction.deferral.is_deferred(reference.key):
+                check_written(transaction, reference, overlay, wanted, undo[start:])
+
+
+def check_written(
+    transaction: "Transaction",
+    reference: Reference,
+    overlay: Overlay,
+    keys: Sequence[Key],
+    entries: Sequence[UndoEntry],
+) -> None:
+    """Check the references of the rows that `entries` wrote. An orphan may keep its reference."""
+    with suppress(IntegrityError):
+        check_parents(transaction, reference, filter(None, map(overlay.writes.get, keys)))
+        return
+    check_parents(transaction, reference, rows_to_check(transaction, reference, overlay, keys))
+    check_parents(transaction, reference, _written_again(overlay, entries))
 
 
 def _written_again(overlay: Overlay, entries: Sequence[UndoEntry]) -> list[Row]:
@@ -84,9 +105,7 @@ def _written_again(overlay: Overlay, entries: Sequence[UndoEntry]) -> list[Row]:
 
 
 def rows_to_check(transaction: "Transaction", reference: Reference, overlay: Overlay, keys: Iterable[Key]) -> list[Row]:
-    """The written rows that need a parent. Under NOT VALID, a row that keeps its old reference needs none."""
-    if reference.key.is_valid:
-        return list(filter(None, map(overlay.writes.get, keys)))
+    """The written rows that need a parent. A row that keeps its old reference needs none."""
     store, read = overlay.store, reference.child_value
     written = [(key, overlay.writes.get(key)) for key in keys]
     kept: set[Key] = set()
@@ -245,13 +264,18 @@ def check_all(transaction: "Transaction", references: Iterable[Reference]) -> No
     Raises:
         IntegrityError: 23503.
     """
+    waivers = waivers_of(transaction)
     for reference in references:
+        waived = waivers.get(reference.name, ())
         child = transaction.by_table.get(reference.child)
         if child is not None:
-            check_parents(transaction, reference, rows_to_check(transaction, reference, child, child.writes))
+            rows = rows_to_check(transaction, reference, child, child.writes)
+            check_parents(transaction, reference, (row for row in rows if reference.child_value(row) not in waived))
         parent = transaction.by_table.get(reference.parent)
         if parent is not None:
             store = reference.parent
             olds = (store.row_at(key, store.rows.get(key), transaction.snapshot) for key in parent.writes)
             values = {reference.parent_value(row): None for row in olds if row is not None}
-            check_children(transaction, reference, {v: None for v in values if not reference.is_null(v)})
+            check_children(
+                transaction, reference, {v: None for v in values if not (reference.is_null(v) or v in waived)}
+            )

@@ -3,22 +3,24 @@
 After a transaction's snapshot, another one may remove a referenced row or add a referencing row. Two rules are
 therefore checked under the commit lock, against the newest rows plus the commit's changes:
 
-1. Every written row references an existing row. An unchanged reference is left to rule 2. Under NOT VALID, this
-   includes a row whose primary key changed.
+1. Every written row references an existing row. An unchanged reference is left to rule 2. This includes a row
+   whose primary key changed.
 2. No row references a value that the commit removes. If the referential action would have removed that row, the row is
    newer than the snapshot, and the error is a retryable ConflictError. Otherwise it is an IntegrityError, as in a
    serial execution.
+
+Both rules ignore the values that the transaction has waived (:mod:`exdbsql.engine.txn.waivers`).
 
 Certification reads only the entry and replicated rows, so all nodes agree. A prepared commit reserves the LOCAL and
 DISTRIBUTED rows that it references (`rely`).
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
+from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Reference, Value, Waivers
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.table import ReferentialAction
@@ -29,7 +31,12 @@ Written = Mapping[int, Mapping[Key, Row | None]]
 
 
 def reference_violation(
-    links: ForeignKeyGraph, changes: Changes, snapshot: int | None = None, *, runs_again: bool = True
+    links: ForeignKeyGraph,
+    changes: Changes,
+    snapshot: int | None = None,
+    waivers: Waivers = NO_WAIVERS,
+    *,
+    runs_again: bool = True,
 ) -> IntegrityError | ConflictError | None:
     """The first foreign key that `changes` would break among the newest rows, or None.
 
@@ -38,6 +45,7 @@ def reference_violation(
         changes: new rows by table.
         snapshot: the version that the transaction read, where it is known: what has not changed since was checked then,
             if the constraint cannot be deferred.
+        waivers: the values to ignore.
         runs_again: the changes are those of a transaction, whose actions would see more at another try. Rows that
             another node has shipped are what they are.
     """
@@ -51,7 +59,7 @@ def reference_violation(
         newest = max(reference.child.changed_at, reference.parent.changed_at)
         if snapshot is not None and newest <= snapshot and not reference.key.deferrable:
             continue
-        violation = _violation(reference, written, runs_again=runs_again)
+        violation = _violation(reference, written, waivers.get(reference.name, ()), runs_again=runs_again)
         if violation is not None:
             return violation
     return None
@@ -92,11 +100,16 @@ def links_to_recheck(
 
 
 def _violation(
-    reference: Reference, written: Mapping[TableStore, Mapping[Key, Row | None]], *, runs_again: bool
+    reference: Reference,
+    written: Mapping[TableStore, Mapping[Key, Row | None]],
+    waived: Collection[Value],
+    *,
+    runs_again: bool,
 ) -> IntegrityError | ConflictError | None:
     children = written.get(reference.child, {})
     parents = written.get(reference.parent, {})
     made = {reference.parent_value(row) for row in parents.values() if row is not None}
+    made.update(waived)
     gone = _gone(reference, parents, made)
     read = reference.child_value
     wanted: dict[Value, None] = {}
@@ -109,13 +122,13 @@ def _violation(
         before = reference.child.rows.get(key)
         if before is None or value in gone or read(before) != value:
             wanted[value] = None
-    if wanted and not reference.key.is_valid:
+    missing = [v for v in wanted if v in gone or not any(key not in parents for key in reference.parent_keys(v))]
+    if missing:  # orphans may exist, but their number must not grow
         added = Counter(read(row) for row in children.values() if row is not None)
         added.subtract(read(row) for row in map(reference.child.rows.get, children) if row is not None)
-        wanted = {value: None for value in wanted if value in gone or added[value] > 0}
-    for value in wanted:
-        if value in gone or not any(key not in parents for key in reference.parent_keys(value)):
-            return reference.missing_parent(value)
+        for value in missing:
+            if value in gone or added[value] > 0:
+                return reference.missing_parent(value)
     if gone:
         left = {value for value, key in reference.newest_children(gone) if key not in children}
         for value, deleted in gone.items():  # in the order of the entry, not of the rows: the same on every node

@@ -8,7 +8,7 @@ row on another node references it.
 """
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from operator import attrgetter, itemgetter
 from typing import Any, Final
@@ -27,6 +27,11 @@ from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, INVALID_FOREIGN_KEY
 
 Value = Any
 """Values of the columns of a foreign key: bare for one column, a tuple for more."""
+
+Waivers = Mapping[tuple[str, str], Collection[Value]]
+"""By `Reference.name`, the values that a commit does not check (:mod:`exdbsql.engine.txn.waivers`)."""
+
+NO_WAIVERS: Final[Waivers] = {}
 
 _ROWS_PER_RANGE: Final = 30
 """A table scan reads about this many rows in the time of one index range."""
@@ -75,6 +80,11 @@ class Reference:
     parents: Lookup
     children: Lookup | None
     by_prefix: Lookup | None
+
+    @property
+    def name(self) -> tuple[str, str]:
+        """The names of the referencing table and of the constraint."""
+        return self.child_name, self.key.name
 
     @property
     def width(self) -> int:

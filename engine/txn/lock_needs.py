@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import left_behind
 from exdbsql.engine.txn.foreign_keys import Reference, Value
+from exdbsql.engine.txn.waivers import is_enforced
 from exdbsql.schema.base.lock_modes import EXCLUSIVE, KEY_SHARE, NO_KEY_UPDATE, PROBE, REPLACED, UPDATED
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
 
@@ -136,6 +137,8 @@ class LockNeeds:
         self, store: TableStore, changes: list[tuple[Key, Row | None, Row | None]], *, deferred: bool
     ) -> None:
         transaction = self._transaction
+        if not is_enforced(transaction, store):
+            return
         links, is_deferred = transaction.links, transaction.deferral.is_deferred
         for reference in links.outgoing.get(store, ()):
             if is_deferred(reference.key) is deferred:

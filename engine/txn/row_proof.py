@@ -74,12 +74,17 @@ class RowProof:
         lines = self.need(self.store, "key", REPLACED)
         for reference in self.links.incoming.get(self.store, ()):
             lookup, child = reference.children, self.bind("child", reference.child)
+            if not self.store.definition.enforces_references:
+                return [self.give_up]
             if lookup is None or lookup.reorder is not None or reference.child.kind is not REPLICATED:
                 return [self.give_up]
             index, if_found = self.bind("index", lookup.index), [self.give_up]
             if reference.key.on_delete is ReferentialAction.CASCADE and reference.child not in self.links.incoming:
                 is_null = "value is None" if reference.width == 1 else "None in value"
-                if_found = self.unless(f"{is_null} or type(found) is dict and len(found) > {_MOST_CASCADED}")
+                is_replica = f"{'txn.given_values' if self.in_transaction else 'session'}.is_replica"
+                if_found = self.unless(
+                    f"{is_null} or {is_replica} or type(found) is dict and len(found) > {_MOST_CASCADED}"
+                )
                 if_found.append(f"{deleted_from(reference.child)} |= dict.fromkeys({index}.keys(value))")
             lines += [
                 f"value = {self.bind('referenced', reference.parent_value)}({old})",
@@ -136,6 +141,8 @@ class RowProof:
         return self.if_comparable(index, lines)
 
     def _has_parent(self, reference: Reference) -> list[str]:
+        if not self.store.definition.enforces_references:
+            return [self.give_up]
         present = _present(reference.child_positions)
         value = f"{self.bind('referencing', reference.child_value)}(row)"
         if not reference.is_to_key:

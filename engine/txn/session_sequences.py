@@ -73,6 +73,7 @@ class SessionValues:
     Attributes:
         by_id: the last value of each sequence.
         current_user, session_user: the roles of the session.
+        is_replica: whether ``session_replication_role`` is ``replica``.
         path: the database and search path of the session.
         last: the id of the sequence used last.
         last_copy: the result of `copy`. Whatever changes the state sets it to None.
@@ -86,6 +87,7 @@ class SessionValues:
         "by_id",
         "current_user",
         "former",
+        "is_replica",
         "last",
         "last_copy",
         "locker",
@@ -99,6 +101,7 @@ class SessionValues:
         self.by_id: dict[int, int] = {}
         self.current_user = self.session_user = SUPERUSER
         self.path = DEFAULT_PATH
+        self.is_replica = False
         self.last: int | None = None
         self.locker: RowLocker | None = None
         self.settings: SessionSettings | None = None
@@ -132,7 +135,7 @@ class SessionValues:
         given = SessionValues()
         given.by_id.update(self.by_id)
         given.last, given.path = self.last, self.path
-        given.locker = self.locker
+        given.locker, given.is_replica = self.locker, self.is_replica
         given.current_user, given.session_user = self.current_user, self.session_user
         given.settings = None if self.settings is None else self.settings.copy()
         given.former = {one: iter(values) for one, values in statement.items()}
@@ -143,6 +146,7 @@ class SessionValues:
         given = SessionValues()
         given.path, given.locker, given.settings = self.path, self.locker, self.settings
         given.current_user, given.session_user = self.current_user, self.session_user
+        given.is_replica = self.is_replica
         given.former, given.statement = {sequence_id: placeholders}, {}
         return given
 
@@ -191,6 +195,7 @@ class SessionValues:
     def settings_changed(self) -> None:
         """The next copy must have the new settings."""
         self.last_copy = None
+        self.is_replica = self.settings is not None and self.settings.get("session_replication_role") == "replica"
 
     def forget(self) -> None:
         """Discard the recorded values."""

@@ -154,7 +154,8 @@ class _Generator:
         code = TableCode()
         code.holds = define_cached("holds", self._holds(), self.scope)
         # A NOT VALID foreign key needs all rows of a statement.
-        if all(one.key.is_valid for one in self.outgoing):
+        # A table whose keys are not enforced needs them for its waivers.
+        if self.store.definition.enforces_references and all(one.key.is_valid for one in self.outgoing):
             code.write = define_cached("write", self._write(), self.scope)
             code.free_columns = free_columns(self.store)
         return code

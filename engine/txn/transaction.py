@@ -33,6 +33,7 @@ from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.row_rules import row_rules
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
+from exdbsql.engine.txn.waivers import Waiver
 from exdbsql.schema.errors import IntegrityError, InterfaceError, OperationalError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -80,6 +81,7 @@ class Transaction(Reads):
         log: under READ COMMITTED, the statements that a conflict would run again.
         emptied: the tables that TRUNCATE has emptied, or whose rows have all got new keys.
         placed_moves: the changes of keys in the running statement. Those of one list took effect together.
+        waivers: the values of foreign keys that its statements have not checked, or None.
         read_at: by table id, the snapshot of the first statement that has read the table since the first DDL.
         has_unlisted_reads: whether statements may have run before the first DDL.
         first_snapshot: its first snapshot, once `refresh` has moved it.
@@ -103,6 +105,7 @@ class Transaction(Reads):
     read_at: Mapping[int, int] = MappingProxyType({})
     has_unlisted_reads = True
     first_snapshot = 0
+    waivers: list[Waiver] | None = None
     _moves: list[Move] | None = None
     placed_moves: tuple[list[Move], ...] = ()
     _statement_start = 0
@@ -254,7 +257,8 @@ class Transaction(Reads):
                 deleted = dict.fromkeys(keys)
                 self._put_many(overlay, deleted)
                 self._checks_wanted = self._checks_wanted or any(
-                    not reference.is_to_key or reference.children_seen(self, deleted)
+                    not (reference.is_to_key and store.definition.enforces_references)
+                    or reference.children_seen(self, deleted)
                     for reference in self.links.incoming.get(store, ())
                 )
                 return
@@ -314,7 +318,7 @@ class Transaction(Reads):
             DataError: the expression of an index fails for a row.
             OperationalError: 53200, the transaction would pass the database's memory limit.
         """
-        if self._checks_wanted:
+        if self._checks_wanted or self.given_values.is_replica:
             self._check_statement()
         if self._database.memory_limit is not None:
             self._check_memory()
@@ -418,6 +422,8 @@ class Transaction(Reads):
             overlay, keys, previous = undo.pop()
             for key in list(keys):
                 overlay.take_back(key, previous)
+        while self.waivers and self.waivers[-1][0] > length:
+            self.waivers.pop()
         self._statement_start = min(self._statement_start, length)
 
     @property

@@ -2,7 +2,7 @@
 
 It contains keys and rows instead of statements, because a statement may read clocks or local tables. Tables are
 identified by id and shape, so all nodes abort an entry that a DROP or ALTER invalidated (R2). A SERIALIZABLE
-transaction also includes its read set.
+transaction also includes its read set. Waivers name the values of foreign keys that certification does not check (R1).
 """
 
 from collections.abc import Iterable, Mapping
@@ -11,6 +11,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Waivers
 from exdbsql.engine.txn.serialized_read_set import SerializedReads, reads_from_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
@@ -42,22 +43,28 @@ class TableWrites:
 
 
 class WriteSet:
-    """The changes, snapshot position and serialized read set of one transaction."""
+    """The changes, snapshot position, serialized read set and waivers of one transaction."""
 
-    __slots__ = ("read_set", "snapshot_position", "tables")
+    __slots__ = ("read_set", "snapshot_position", "tables", "waivers")
 
     def __init__(
-        self, snapshot_position: int, tables: tuple[TableWrites, ...], read_set: tuple[SerializedReads, ...] = ()
+        self,
+        snapshot_position: int,
+        tables: tuple[TableWrites, ...],
+        read_set: tuple[SerializedReads, ...] = (),
+        waivers: Waivers = NO_WAIVERS,
     ) -> None:
         self.snapshot_position = snapshot_position
         self.tables = tables
         self.read_set = read_set
+        self.waivers = waivers
 
     def to_bytes(self) -> bytes:
         """The write set as bytes for the log."""
         tables = [table.to_wire() for table in self.tables]
-        if self.read_set:
-            return pack([self.snapshot_position, tables, [table_reads.to_wire() for table_reads in self.read_set]])
+        if self.read_set or self.waivers:
+            parts = [self.snapshot_position, tables, [table_reads.to_wire() for table_reads in self.read_set]]
+            return pack([*parts, *([table, key, list(values)] for (table, key), values in self.waivers.items())])
         return pack([self.snapshot_position, tables])
 
     @staticmethod
@@ -68,8 +75,8 @@ class WriteSet:
             tables = tuple([_table_writes(_array(table)) for table in _array(unpacked[1])])
             if len(unpacked) == 2:
                 return WriteSet(_number(unpacked[0]), tables)
-            position, _, read_set = unpacked
-            return WriteSet(_number(position), tables, tuple(map(reads_from_wire, read_set)))
+            waivers = {(str(table), str(key)): dict.fromkeys(values) for table, key, values in unpacked[3:]}
+            return WriteSet(_number(unpacked[0]), tables, tuple(map(reads_from_wire, unpacked[2])), waivers)
         except (TypeError, ValueError, IndexError, KeyError, OverflowError) as problem:
             raise ProtocolError(f"invalid write set: {problem}") from problem
 
@@ -116,7 +123,8 @@ def write_set_of(
     changes: Iterable[tuple[TableStore, Mapping[Key, Row | None]]],
     snapshot_position: int,
     read_set: tuple[SerializedReads, ...] = (),
+    waivers: Waivers = NO_WAIVERS,
 ) -> WriteSet:
     """The write set of changes to replicated tables."""
     tables = [TableWrites(store.definition.id, store.shape, writes) for store, writes in changes]
-    return WriteSet(snapshot_position, tuple(tables), read_set)
+    return WriteSet(snapshot_position, tuple(tables), read_set, waivers)

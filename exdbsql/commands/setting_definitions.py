@@ -147,11 +147,7 @@ _RESTRICTED: Final = {
         "iso_8601",
         reason="The supported styles are postgres and iso_8601.",
     ),
-    "session_replication_role": only(
-        enum("origin", "origin", "replica", "local"),
-        "local",
-        reason="Foreign keys are always checked. Load the rows before adding the keys.",
-    ),
+    "session_replication_role": privileged(enum("origin", "origin", "replica", "local")),
     "standard_conforming_strings": only(
         boolean("on"), reason="A backslash is an escape character only in E'...' strings."
     ),

@@ -45,6 +45,8 @@ def _level_1_reads(name: str, value: str) -> bool:
         return word in _TRUTH_OF_LEVEL_1
     if name == "synchronous_commit":
         return word not in ("yes", "no", "1", "0")
+    if name == "session_replication_role":
+        return word != "replica"
     if name == "constraint_exclusion":
         return word in (setting.choices or ())
     return name != "bytea_output" or word == "hex"

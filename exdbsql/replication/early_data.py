@@ -147,7 +147,7 @@ class _Sent:
                 gone = [key for key in known if key not in writes.rows]
             rest.append(TableWrites(writes.table_id, writes.shape, new))
             taken_back.append([writes.table_id, gone])
-        left = WriteSet(write_set.snapshot_position, tuple(rest), write_set.read_set).to_bytes()
+        left = WriteSet(write_set.snapshot_position, tuple(rest), write_set.read_set, write_set.waivers).to_bytes()
         self.whole, self.rest = write_set, (taken_back, left)
         return [COMMIT, token, self.token, len(self.sendings), taken_back, left]
 
@@ -326,7 +326,7 @@ def put_together(parts: list[bytes], taken_back: list[Any], rest: WriteSet) -> W
         rows = tables.pop(writes.table_id, {})
         rows.update(writes.rows)
         whole.append(TableWrites(writes.table_id, writes.shape, rows))
-    return WriteSet(rest.snapshot_position, tuple(whole), rest.read_set)
+    return WriteSet(rest.snapshot_position, tuple(whole), rest.read_set, rest.waivers)
 
 
 def _read_parts(parts: list[bytes], taken_back: list[Any]) -> dict[int, dict[Key, Row | None]]:

@@ -34,6 +34,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows
@@ -314,6 +315,8 @@ class Replication:
             self.require_quorum()
             if self._engine.certification.rules is not None and depends_on_level(transaction):
                 self.prefer_level(LEVEL_2_DDL)
+            if transaction.waivers and waivers_of(transaction, REPLICATED):
+                self.node.require_level(LEVEL_2_DDL, "a write without the checks of a foreign key")
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if prepared.definitions is not None and self.node.feature_level < LEVEL_2_DDL:
                 prepared.definitions = replace(prepared.definitions, resolved=None)

@@ -385,6 +385,8 @@ class Session:
             self.plans.choose_catalog()
         self.plans.follow_path()
         block.given_values.settings_changed()
+        if block.transaction is not None and block.given_values.is_replica:
+            block.transaction.is_plain = False
         self.limit_statements()
 
     def limit_statements(self) -> None:

@@ -143,7 +143,8 @@ class TransactionBlock:
             transaction = self._engine.begin(modes.read_only, SERIALIZABLE)
             transaction.given_values = self.given_values
         else:
-            transaction = Transaction(self._engine, modes.read_only, modes.isolation, self.given_values, True)
+            given = self.given_values
+            transaction = Transaction(self._engine, modes.read_only, modes.isolation, given, not given.is_replica)
         if modes.steps:
             transaction.takes_locks = modes.waits
             if modes.steps & LOGS and not self.autocommitting:

@@ -51,7 +51,6 @@ def test_refusals(auto):
     expected = {
         "SET standard_conforming_strings = off": "0A000",
         "SET default_with_oids = true": "0A000",
-        "SET session_replication_role = replica": "0A000",
         "SELECT set_config('transaction_timeout', '1s', false)": "0A000",
         "SET row_security = maybe": "22023",
         "SET NAMES 'utf8mb4'": "22023",
