@@ -8,7 +8,7 @@ on the row. Volatile defaults and USING expressions become ordinary writes (:mod
 volatile CHECK such as ``expires > now()`` is evaluated only by a statement that adds it or converts its columns.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -19,7 +19,7 @@ from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.engine.txn.rebuilds import RowChange, has_labels_of
+from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.engine.txn.row_mapping import relabelled
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.action_order import in_steps
@@ -30,6 +30,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded, expanded_column
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY, DateStyle
@@ -139,13 +140,21 @@ def _row_change(
         return lambda row: accepted(relabel(row))
     parts = _parts(statement, old, new)
     if parts is None:
-        return accepted
+        if not any(map(has_changed_fields, old.columns, new.columns)):
+            return accepted
+        follow = _relabelling(old, new, {})
+        return lambda row: accepted(follow(row))
     change = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, new.column_names)
 
     def changed(row: Row) -> Row:
         return accepted(change(row, transaction))
 
     return changed
+
+
+def has_changed_fields(old: Column, new: Column, retyped: Container[str] = ()) -> bool:
+    """Whether the definition of a column's composite type has changed."""
+    return old.type != new.type and (new.type.element or new.type).is_composite and new.name not in retyped
 
 
 def _relabelling(old: Table, new: Table, renamed: Mapping[str, str]) -> RowChange:
@@ -169,15 +178,13 @@ def _parts(statement: DdlStatement, old: Table, new: Table) -> list[tuple[str | 
 
 
 def with_types_of(new: Table, old: Table) -> Table:
-    """The table `old`, whose columns have the enum types that those of `new` have, where these only got further
-    labels.
+    """The table `old`, whose columns have the types that those of `new` have, where these only got further
+    labels or fields.
     """
 
     def now(column: Column) -> Column:
         there = new.column(column.name).type if new.has_column(column.name) else column.type
-        one, other = there.element or there, column.type.element or column.type
-        is_longer = (there.element is None) is (column.type.element is None) and has_labels_of(one, other)
-        return replace(column, type=there) if is_longer else column
+        return replace(column, type=there) if converts_to(column.type, there) else column
 
     return replace(old, columns=tuple(map(now, old.columns)))
 

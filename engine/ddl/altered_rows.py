@@ -14,7 +14,14 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.ddl.alterations import first_values, row_change, session_state, type_changes, validating
+from exdbsql.engine.ddl.alterations import (
+    first_values,
+    has_changed_fields,
+    row_change,
+    session_state,
+    type_changes,
+    validating,
+)
 from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, only_renames, refuse_by_rows
 from exdbsql.engine.ddl.new_columns import (
     adding_value,
@@ -35,6 +42,7 @@ from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, rekeyed
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.base.overrides import active_overrides, overridable
+from exdbsql.schema.changes.composite_changes import drops_attributes
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
@@ -144,10 +152,15 @@ def _refuse_for_node_local(action: Action) -> None:
     statement, old, new = action.statement, action.old, action.new
     if action.rows_differ and not isinstance(statement, AlterType) and not only_renames(statement):
         refuse_by_rows(old, new, action.before.indexes_of(old.name), action.made.indexes_of(new.name))
+    if action.rows_differ and drops_attributes(statement):
+        raise DdlNotSupportedError(
+            f"DROP ATTRIBUTE of a type in {new.kind.value} table {new.name} is not supported in a cluster"
+        )
     is_node_local = new.kind is not REPLICATED and not new.is_temporary
     if is_node_local and isinstance(statement, AlterType) and not same_key(old, new):
         raise DdlNotSupportedError(
-            f"renaming an enum label used in the key of {new.kind.value} table {new.name} is not supported"
+            f"renaming an enum label or adding an attribute used in the key of {new.kind.value} table {new.name} "
+            "is not supported"
         )
 
 
@@ -272,13 +285,18 @@ def _sources(action: Action, transaction: "Transaction") -> tuple[Source, ...]:
         renamed = {change.label: change.new_label} if isinstance(change, RenameLabel) else {}
         return tuple(
             Source(at, is_computed=True)
-            if column.generated is not None and not action.rows_differ
+            if (column.generated is not None and not action.rows_differ)
+            or (drops_attributes(statement) and column.type != old.columns[at].type)
             else Source(at, labels=None if column.type == old.columns[at].type else renamed)
             for at, column in enumerate(new.columns)
         )
     if len(old.columns) == len(new.columns):
         retyped = action.retyped_columns
-        return tuple(Source(at, is_computed=column.name in retyped) for at, column in enumerate(new.columns))
+        follows = {at for at, column in enumerate(new.columns) if has_changed_fields(old.columns[at], column, retyped)}
+        return tuple(
+            Source(at, labels={} if at in follows else None, is_computed=column.name in retyped)
+            for at, column in enumerate(new.columns)
+        )
     added = _added_sources(action, transaction) if len(new.columns) > len(old.columns) else {}
     return tuple(added[name] if name in added else Source(old.column_index(name)) for name in new.column_names)
 

@@ -51,6 +51,7 @@ from exdbsql.engine.mvcc.versions import (
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.types.nested_types import structure_to_wire
 from exdbsql.schema.types.sql_types import SqlType
 
 _LINK_DEPTH: Final = 1
@@ -488,4 +489,6 @@ def shape_of(definition: Table) -> str:
 
 def _values_of(sql_type: SqlType) -> object:
     """A type, and its labels in their order if it is an enum type: a value knows its place among them."""
+    if (sql_type.element or sql_type).is_composite:
+        return structure_to_wire(sql_type)
     return str(sql_type), sql_type.labels if sql_type.element is None else sql_type.element.labels

@@ -26,6 +26,7 @@ from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
 from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
+from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.sql_types import SqlType
 
 RowChange = Callable[[Row], Row]
@@ -84,7 +85,12 @@ def same_key(before: Table, after: Table) -> bool:
 
 
 def has_labels_of(new: SqlType, old: SqlType) -> bool:
-    """Whether an enum type has all labels of another: they are equal, whatever their places."""
+    """Whether an enum type has all labels of another: they are equal, whatever their places.
+
+    A composite type must have the same fields, whatever their names.
+    """
+    if old.is_composite:
+        return converts_to(old, new) and len(old.scalar_types) == len(new.scalar_types)
     return old.labels is not None and new.labels is not None and set(old.labels) <= set(new.labels)
 
 

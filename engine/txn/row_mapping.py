@@ -6,6 +6,7 @@ therefore has the same result on every node and in every version (R14).
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from itertools import zip_longest
 from operator import itemgetter
 from typing import Any, NamedTuple
 
@@ -13,6 +14,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.array import Array
 
@@ -23,7 +25,7 @@ class Source(NamedTuple):
     Attributes:
         position: of the old column, or None. For a computed column, it is the one whose values may be unchanged.
         constant: the value of all rows, if there is no position.
-        labels: the renamed labels, if enum values need their places in a changed type.
+        labels: the renamed labels, if the values belong to an enum or composite type that has changed.
         is_computed: an expression gives the value.
     """
 
@@ -48,14 +50,21 @@ class Source(NamedTuple):
 
 
 def relabelled(sql_type: SqlType, value: Any, renamed: Mapping[str, str]) -> Any:
-    """An enum value, or an array of them, as a value of a changed type."""
+    """An enum value, a composite value or an array of them, as a value of a changed type. Added fields are NULL."""
     if value is None:
         return None
     if sql_type.element is not None:
         return Array(
             relabelled(sql_type if isinstance(part, Array) else sql_type.element, part, renamed) for part in value
         )
-    return sql_type.parse(renamed.get(value.label, value.label))
+    if isinstance(sql_type, Composite):
+        shape = sql_type.shape
+        if len(value) > len(
+            shape.names
+        ):  # Only the origin converts for DROP ATTRIBUTE, so no other change is mixed in.
+            value = [value[value.names.index(name)] for name in shape.names]
+        return shape(*(relabelled(kind, part, {}) for kind, part in zip_longest(shape.types, value)))
+    return sql_type.parse(renamed.get(value.label, value.label)) if sql_type.is_enum else value
 
 
 @dataclass(frozen=True, slots=True)

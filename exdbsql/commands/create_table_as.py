@@ -15,10 +15,11 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import schema_of
 from exdbsql.schema.changes.ownership import require_schema
-from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
+from exdbsql.schema.types.nested_types import is_user_defined
+from exdbsql.schema.types.pseudo_types import is_pseudo
 
 
 def create_table_as(session: CommandSession, transaction: Transaction, statement: CreateTableAs) -> int:
@@ -34,14 +35,14 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         raise ProgrammingError("too many column names were specified", sqlstate=SYNTAX_ERROR)
     names = [*statement.columns, *[column.name for column in columns[len(statement.columns) :]]]
     for name, column in zip(names, columns, strict=True):
-        if column.sql_type is not None and (column.sql_type.element or column.sql_type).is_record:
+        if column.sql_type is not None and is_pseudo(column.sql_type):
             raise ProgrammingError(f'column "{name}" has pseudo-type record', sqlstate=INVALID_TABLE_DEFINITION)
     if statement.on_commit is None:
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
     rows = session.run_nested(transaction, query, values) if statement.with_data else []
     types = [
-        str(planned.type) if enum_of(planned.type) else _type_text(column)
+        str(planned.type) if is_user_defined(planned.type.element or planned.type) else _type_text(column)
         for column, planned in zip(columns, query.statement.columns or (), strict=True)
     ]
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
@@ -49,7 +50,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     if statement.on_commit is not None:
         kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"
     text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){ending}"
-    (made,) = parse_ddl(text, transaction.dictionary.types)
+    (made,) = parse_ddl(text, transaction.dictionary.all_types)
     ddl = DdlText(text, made)
     if statement.on_commit is None:
         ddl = ddl.executed_by(session.settings.current_user)

@@ -64,7 +64,7 @@ def _create(
     try:
         for text in plain_statements(statement, sources, transaction.dictionary, current):
             text = with_iso_dates(text, transaction.dictionary)
-            ddl = DdlText(text, parse_ddl(text, transaction.dictionary.types)[0])
+            ddl = DdlText(text, parse_ddl(text, transaction.dictionary.all_types)[0])
             if not table.is_temporary:
                 if for_temporary(ddl.statement, transaction.temporary, transaction.below) is not None:
                     raise NotSupportedError(

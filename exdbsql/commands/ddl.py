@@ -48,7 +48,7 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
             raise
     else:
         return
-    _execute(session, database, DdlText(text, parse_ddl(text, session.dictionary.types)[0]))
+    _execute(session, database, DdlText(text, parse_ddl(text, session.dictionary.all_types)[0]))
 
 
 def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:

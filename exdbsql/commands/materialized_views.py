@@ -68,13 +68,13 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     types = (column.type and column.type.represented_as for column in columns)
     parts = ", ".join(f"{quote_name(name)} {kind}" for name, kind in zip(names, types, strict=True))
     resolved, _ = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
-    (made,) = parse_ddl(resolved, session.dictionary.types)
+    (made,) = parse_ddl(resolved, session.dictionary.all_types)
     assert isinstance(made, CreateView)
     return f"CREATE MATERIALIZED VIEW {quote_name(session.names.new(statement.name))} ({parts}) AS {made.view.query}"
 
 
 def _execute(session: CommandSession, transaction: Transaction, text: str) -> None:
-    ddl = DdlText(text, parse_ddl(text, transaction.dictionary.types)[0]).executed_by(session.settings.current_user)
+    ddl = DdlText(text, parse_ddl(text, transaction.dictionary.all_types)[0]).executed_by(session.settings.current_user)
     transaction.execute_ddl(ddl.statement, ddl.text)
 
 

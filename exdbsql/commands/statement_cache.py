@@ -528,7 +528,7 @@ def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
     sql = with_iso_dates(resolved, dictionary)
     if statement is not None and sql == resolved:
         return DdlText(sql, statement)
-    statements: Sequence[DdlStatement] = parse_ddl(sql, dictionary.types)
+    statements: Sequence[DdlStatement] = parse_ddl(sql, dictionary.all_types)
     if len(statements) != 1:
         raise ProgrammingError(
             "more than one statement",

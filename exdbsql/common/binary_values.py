@@ -10,10 +10,11 @@ from struct import Struct
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from exdbsql.engine.query.catalog.oids import type_oid
+from exdbsql.engine.query.catalog.oids import FIRST_USER_OID, type_oid
 from exdbsql.engine.query.functions.identifier_casts import routine_name, routine_oid
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import OID, REGPROC, SqlType
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
@@ -26,6 +27,7 @@ INT32: Final = Struct("!i")
 NULL: Final = INT32.pack(-1)
 INVALID_BINARY: Final = "22P03"
 
+_OID: Final = Struct("!I")
 _INT64: Final = Struct("!q")
 _INTERVAL: Final = Struct("!qii")
 _NUMERIC: Final = Struct("!HhHH")
@@ -88,6 +90,9 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
         return Codec(partial(_encode_array, element, oid), partial(_decode_array, element, oid))
     if kind.is_text or kind.is_enum or kind.name == "json":
         return Codec(lambda value: str(value).encode(encoding), partial(decode_text, encoding=encoding))
+    if isinstance(kind, Composite):
+        fields = [(type_oid(one.declared), binary_codec(one.type, encoding)) for one in kind.members]
+        return Codec(partial(_encode_composite, fields), partial(_decode_composite, fields))
     if kind.is_record:
         return Codec(partial(_encode_record, encoding), lambda data: kind.parse(""))
     if kind == REGPROC:
@@ -197,6 +202,31 @@ def _encode_record(encoding: str, record: Record) -> bytes:
         oid, encode = _field_encoder(kind, encoding)
         parts += [oid, NULL if value is None else INT32.pack(len(data := encode(value))) + data]
     return b"".join(parts)
+
+
+def _encode_composite(fields: list[tuple[int, Codec]], record: Record) -> bytes:
+    parts = [INT32.pack(len(fields))]
+    for value, (oid, codec) in zip(record.values, fields, strict=True):
+        parts += [_OID.pack(oid), NULL if value is None else INT32.pack(len(data := codec.encode(value))) + data]
+    return b"".join(parts)
+
+
+def _decode_composite(fields: list[tuple[int, Codec]], data: bytes) -> list[Any]:
+    """As in PostgreSQL, only the OIDs of built-in types must match."""
+    (count,), at, values = INT32.unpack_from(data), 4, []
+    if count != len(fields):
+        message = f"wrong number of columns: {count}, expected {len(fields)}"
+        raise ProgrammingError(message, sqlstate=states.DATATYPE_MISMATCH)
+    for number, (oid, codec) in enumerate(fields, 1):
+        (sent,) = _OID.unpack_from(data, at)
+        if sent != oid and max(sent, oid) < FIRST_USER_OID:
+            message = f"binary data has type {sent} instead of expected {oid} in record column {number}"
+            raise ProgrammingError(message, sqlstate=states.DATATYPE_MISMATCH)
+        (field,), at = read_fields(data, at + 4, 1)
+        values.append(None if field is None else codec.decode(field))
+    if at != len(data):
+        raise ValueError("invalid record size")
+    return values
 
 
 @lru_cache(256)

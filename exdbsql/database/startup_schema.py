@@ -112,7 +112,7 @@ def _has_styled_dates(ddl: str) -> bool:
         for text, _ in split_statements(ddl):
             if with_iso_dates(text, dictionary) != text:
                 return True
-            dictionary = dictionary.with_all(parse_ddl(text, dictionary.types))
+            dictionary = dictionary.with_all(parse_ddl(text, dictionary.all_types))
     except Error:
         return True
     return False

@@ -7,6 +7,7 @@ planner infers the other types. Values never become part of a statement's text.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
+from itertools import chain
 from typing import Any, Final
 from weakref import ref
 
@@ -29,6 +30,7 @@ from exdbsql.schema.base.statements import first_keywords, first_word, split_sta
 from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
+from exdbsql.schema.model.row_types import row_type
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
 from exdbsql.session.session import Session
@@ -230,7 +232,9 @@ def _built_in_types() -> dict[int, SqlType]:
 def _declared_type(oid: int, session: Session) -> SqlType:
     if (kind := _built_in_types().get(oid)) is not None:
         return kind
-    for element in session.names.types.values():
+    names = session.names
+    rows = (row_type(table) for table in names.dictionary.tables.values() if names.in_database(table.name))
+    for element in chain(names.types.values(), rows):
         for kind in (element, array_of(element)):
             if type_oid(kind) == oid:
                 return kind

@@ -174,7 +174,7 @@ def encode(message: list[Any], limit: int = DEFAULT_FRAME_LIMIT) -> bytes:
     Raises:
         OperationalError: the message is longer than the other side takes (54000).
     """
-    body = codec.pack(message)
+    body = codec.pack_for_client(message)
     if len(body) > limit:
         raise OperationalError(
             f"message of {len(body)} bytes exceeds the limit of {limit}",

@@ -140,7 +140,7 @@ class RequestHandler:
             else:
                 alone = self._alone
                 state = session.transaction_state if self._replication is None else self._state()
-                body = codec.pack((request_id, pack_shape(shape), count if rows is None else rows, state))
+                body = codec.pack_for_client((request_id, pack_shape(shape), count if rows is None else rows, state))
                 if len(body) <= limit:
                     return LENGTH.pack(len(body)) + body
                 self._alone = alone  # the client has not received the new prefix
@@ -335,7 +335,7 @@ class RequestHandler:
                 wanted = len(part) // 2
                 continue
             is_columnar = page_rows < 0 and suits_columns(part)
-            page = pack_columns(part) if is_columnar else codec.pack(part)
+            page = pack_columns(part) if is_columnar else codec.pack_for_client(part)
             if len(page) <= limit:
                 return [page] if is_columnar else page, start + len(part)
             if wanted == 1:

@@ -112,7 +112,7 @@ def _add_column(dictionary: "Dictionary", table: Table, action: AddColumn) -> "D
         generated = [column.name, *(c.name for c in table.columns if c.generated is not None)]
         generated_expression(column.generated, table.name, (*table.column_names, column.name), generated)
     made = replace(table, columns=(*table.columns, column))
-    require_types(made, dictionary.types)
+    require_types(made, dictionary)
     parts: dict[str, Any] = {}
     if action.sequence is not None:
         made, sequence = with_own_sequence(made, column.name, action.sequence, dictionary.relation_names())
@@ -263,7 +263,7 @@ def _set_types(dictionary: "Dictionary", table: Table, *actions: SetType) -> "Di
     made = table
     for action in actions:
         made = _with_column(made, _retyped_column(dictionary, table, action))
-    require_types(made, dictionary.types)
+    require_types(made, dictionary)
     changed = with_table(dictionary, made)
     for action in actions:
         changed = alter_identity.with_sequence_type(changed, made, action.name)

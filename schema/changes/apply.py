@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
+from exdbsql.schema.changes.composite_changes import with_current_types
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.index_changes import create_index, drop_indexes
 from exdbsql.schema.changes.materialized_views import MATERIALIZED_VIEW_CHANGES, with_materialized_views
@@ -106,4 +107,4 @@ def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     stmt = for_actual_kind(dictionary, stmt)
     authorize_ddl(dictionary, stmt)
     made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
-    return made if made is dictionary else with_owners(dictionary, made, stmt)
+    return made if made is dictionary else with_owners(dictionary, with_current_types(dictionary, made, stmt), stmt)

@@ -1,25 +1,34 @@
 """Applies ALTER TYPE and ALTER DOMAIN to a dictionary."""
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean, quote_text
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.comment_moves import renamed_comments
+from exdbsql.schema.changes.composite_changes import change_attributes, require_not_stored, with_attributes
 from exdbsql.schema.changes.label_literals import LabelLiterals
-from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, type_missing, type_names
+from exdbsql.schema.changes.type_rules import (
+    enum_of,
+    require_domain,
+    require_new_type,
+    tables_with_type,
+    type_missing,
+    type_names,
+    with_renamed_casts,
+)
 from exdbsql.schema.errors import ConflictError, ProgrammingError
-from exdbsql.schema.model.canonical import with_renamed_type
 from exdbsql.schema.model.ddl_statements import (
     AddLabel,
     AlterDomain,
     AlterType,
+    ChangeAttributes,
     RenameLabel,
     RenameType,
 )
-from exdbsql.schema.model.table import Column, IndexDef, Table, View
+from exdbsql.schema.model.row_types import find_type
+from exdbsql.schema.model.table import Column
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.enum_types import check_labels
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
@@ -34,9 +43,14 @@ def alter_type(dictionary: "Dictionary", stmt: AlterType) -> "Dictionary":
     Raises ProgrammingError: 42704, 42710, 22023, 42602.
     """
     old = dictionary.types.get(stmt.name)
+    if old is None and find_type(dictionary, stmt.name) is not None:
+        message = f"{stmt.name} is a table's row type"
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint="Use ALTER TABLE instead.")
     if old is None:
         raise type_missing(stmt.name, dictionary.types)
     action = stmt.action
+    if isinstance(action, ChangeAttributes):
+        return change_attributes(dictionary, old, action)
     made = altered_type(old, action)
     if made is old:
         return dictionary
@@ -44,6 +58,7 @@ def alter_type(dictionary: "Dictionary", stmt: AlterType) -> "Dictionary":
         require_new_type(action.name, type_names(dictionary))
     if not isinstance(action, RenameLabel):
         return _with_type(dictionary, old, made, None)
+    require_not_stored(dictionary, old.name, nested=True)
     after = _with_type(with_renamed_literals(dictionary, old, action), old, made, action)
     return replace(after, version=dictionary.version + 1)
 
@@ -62,11 +77,13 @@ def alter_domain(dictionary: "Dictionary", stmt: AlterDomain) -> "Dictionary":
     return dictionary if stmt.new == stmt.old else _with_type(dictionary, stmt.old, stmt.new, None)
 
 
-def altered_type(old: SqlType, action: AddLabel | RenameLabel | RenameType) -> SqlType:
+def altered_type(old: SqlType, action: AddLabel | RenameLabel | RenameType | ChangeAttributes) -> SqlType:
     """The type itself after ALTER TYPE. Raises ProgrammingError: 42710, 22023, 42602."""
     labels = list(old.labels or ())
     if isinstance(action, RenameType):
         return replace(old, name=action.name)
+    if isinstance(action, ChangeAttributes):
+        return with_attributes(old, action)
     if not old.is_enum:
         raise ProgrammingError(f'"{old.name}" is not an enum', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     if isinstance(action, RenameLabel):
@@ -106,47 +123,25 @@ def _place(labels: list[str], label: str) -> int:
 
 
 def _with_type(dictionary: "Dictionary", old: SqlType, made: SqlType, renamed: RenameLabel | None) -> "Dictionary":
-    """The dictionary with the type replaced wherever it is used. Literals of a label that is renamed follow where they are a column's default."""
-
-    def text(expression: str) -> str:
-        return expression if old.name == made.name else with_renamed_type(expression, old.name, made.name)
+    """The dictionary with the type replaced, also in its columns. A default that is a renamed label follows."""
 
     def column(one: Column) -> Column:
         if isinstance(made, Domain) and one.domain == old:
             one = replace(one, domain=made)
-        enum = enum_of(one.type)
-        if enum is not None and enum == old:
-            default = one.default
-            if renamed is not None and default == quote_text(renamed.label):
-                default = quote_text(renamed.new_label)
-            one = replace(one, type=made if one.type.element is None else array_of(made), default=default)
-        if one.default is not None:
-            one = replace(one, default=text(one.default))
-        return one if one.generated is None else replace(one, generated=text(one.generated))
+        if enum_of(one.type) != old:
+            return one
+        default = one.default
+        if renamed is not None and default == quote_text(renamed.label):
+            default = quote_text(renamed.new_label)
+        return replace(one, type=made if one.type.element is None else array_of(made), default=default)
 
-    def table(one: Table) -> Table:
-        checks = tuple(replace(check, expression=text(check.expression)) for check in one.checks)
-        changed = replace(one, columns=tuple(map(column, one.columns)), checks=checks)
-        return one if changed == one else changed
-
-    def index(one: IndexDef) -> IndexDef:
-        parts = tuple(p if p.expression is None else replace(p, expression=text(p.expression)) for p in one.columns)
-        changed = replace(one, columns=parts, where=None if one.where is None else text(one.where))
-        return one if changed == one else changed
-
-    def view(one: View) -> View:
-        return replace(one, query=text(one.query))
-
-    dependents = dictionary.dependents(("type", old.name))
-
-    def users(part: str, change: Callable[[Any], Any]) -> Any:
-        entries = getattr(dictionary, part)
-        return entries.updated((key, change(entries[key])) for key in sorted(k for of, k in dependents if of == part))
-
+    if old.name != made.name:
+        dictionary = with_renamed_casts(dictionary, old.name, made.name)
+    tables = [dictionary.tables[name] for name in tables_with_type(dictionary, old.name)]
+    changed = [replace(one, columns=tuple(map(column, one.columns))) for one in tables]
+    kinds = ("TYPE", "COLUMN") if old.is_composite else ("TYPE",)
     return dictionary.changed(
         types=dictionary.types.edited([(made.name, made)], {old.name} - {made.name}),
-        tables=users("tables", table),
-        indexes=users("indexes", index),
-        views=users("views", view),
-        comments=renamed_comments(dictionary, old.name, made.name, "TYPE"),
+        tables=dictionary.tables.updated((new.name, new) for new in changed if new != dictionary.tables[new.name]),
+        comments=renamed_comments(dictionary, old.name, made.name, *kinds),
     )

@@ -10,17 +10,20 @@ from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.references import with_moved_names
 from exdbsql.schema.model.relation_names import TakenNames
+from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.table_rules import require_new_relation, with_constraint_names
-from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.nested_types import is_user_defined, with_parts
 from exdbsql.schema.types.sql_types import SqlType, array_of
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
 _AFFECTED: Final = {
-    "relation": (("tables", "indexes", "sequences", "views"), ("name", "columns", "parent")),
+    "relation": (("tables", "indexes", "sequences", "views"), ("name", "columns", "parent", "type")),
     "type": (("types",), ("name", "type")),
     "schema": (("schemas",), ("schema",)),
     "database": (("databases",), ("database",)),
@@ -82,15 +85,18 @@ class _Move:
         return text and with_moved_names(text, names, self._renames["relation"], self._renames["type"], query=query)
 
     def type(self, one: SqlType) -> SqlType:
+        if not is_user_defined(one.element or one):
+            return one
         if one.element is not None:
-            element = self.type(one.element)
-            return one if element is one.element else array_of(element)
-        return replace(one, name=self.name(one.name, "type")) if one.is_enum or isinstance(one, Domain) else one
+            return array_of(self.type(one.element))
+        is_row_type = isinstance(one, Composite) and one.source != "type"
+        name = row_type_name(self.name(relation_of(one.name))) if is_row_type else self.name(one.name, "type")
+        return replace(with_parts(one, self.type), name=name)
 
     def _column(self, table: str, one: Column) -> Column:
         default, generated = self._text(table, one.default), self._text(table, one.generated)
-        domain = one.domain and replace(one.domain, name=self.name(one.domain.name, "type"))
-        return replace(one, type=self.type(one.type), domain=domain, default=default, generated=generated)
+        base, domain = base_and_domain(self.type(one.domain or one.type))
+        return replace(one, type=base, domain=domain, default=default, generated=generated)
 
     def table(self, one: Table) -> Table:
         made = replace(
@@ -116,5 +122,5 @@ class _Move:
         return replace(one, name=self.name(one.name), query=self._text(one.name, one.query, query=True))
 
     def comment(self, key: CommentKey) -> CommentKey:
-        name = self.name(key.name, key.kind.lower())
+        name = self.name(key.name, "type" if key.name in self._renames["type"] else key.kind.lower())
         return replace(key, name=name, part=sibling_name(name, key.part) if key.kind == "CONSTRAINT" else key.part)

@@ -10,6 +10,7 @@ from exdbsql.schema.changes.cascades import without_defaults_from, without_uses_
 from exdbsql.schema.changes.object_renames import rename_sequence
 from exdbsql.schema.changes.table_changes import release_sequences, views_reading
 from exdbsql.schema.changes.type_rules import (
+    check_composite,
     require_domain,
     require_new_type,
     require_no_such_type,
@@ -44,6 +45,7 @@ def create_type(dictionary: "Dictionary", stmt: CreateType) -> "Dictionary":
     """The dictionary with the enum type."""
     made = stmt.type
     require_new_type(made.name, type_names(dictionary))
+    check_composite(made, dictionary)
     return dictionary.changed(types=dictionary.types.set(made.name, made))
 
 
@@ -51,6 +53,10 @@ def drop_types(dictionary: "Dictionary", stmt: DropType) -> "Dictionary":
     """The dictionary without the enum types, which nothing may use unless CASCADE says so."""
     gone = [name for name in stmt.names if name in dictionary.types]
     for name in stmt.names:
+        if name not in gone and (name in dictionary.tables or name in dictionary.views):
+            kind = dictionary.kind_of_relation(name).lower()
+            message = f"cannot drop type {name} because {kind} {name} requires it"
+            raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
         if name not in gone and not stmt.if_exists:
             raise type_missing(name, dictionary.types)
     if not gone:
@@ -197,8 +203,8 @@ def comment_on(dictionary: "Dictionary", stmt: CommentOn) -> "Dictionary":
 
 def _nothing_to_comment(dictionary: "Dictionary", key: CommentKey) -> ProgrammingError:
     if key.part:
-        table = dictionary.table(key.name)
-        message = f'{key.kind.lower()} "{key.part}" of relation "{table.name}" does not exist'
+        name = key.name if key.name in dictionary.types else dictionary.table(key.name).name
+        message = f'{key.kind.lower()} "{key.part}" of relation "{name}" does not exist'
         code = sqlstate.UNDEFINED_COLUMN if key.kind == "COLUMN" else sqlstate.UNDEFINED_OBJECT
         return ProgrammingError(message, sqlstate=code)
     if key.kind == "TYPE":

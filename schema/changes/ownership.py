@@ -124,7 +124,7 @@ def _altered(dictionary: "Dictionary", statement: ddl.DdlStatement) -> list[Obje
         case ddl.CommentOn(key) if key.kind in ("SCHEMA", "DATABASE"):
             return [ObjectKey(key.kind.lower(), key.name)]
         case ddl.CommentOn(key):
-            names, is_type = (key.name,), key.kind == "TYPE"
+            names, is_type = (key.name,), key.kind == "TYPE" or key.name not in dictionary.relation_names()
         case _:
             return [DATABASE]
     if is_type:

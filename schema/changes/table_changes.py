@@ -28,7 +28,7 @@ def create_table(dictionary: "Dictionary", stmt: CreateTable) -> "Dictionary":
         return dictionary
     require_new_relation(stmt.table.name, taken)
     require_no_such_type(stmt.table.name, dictionary.types)
-    require_types(stmt.table, dictionary.types)
+    require_types(stmt.table, dictionary)
     table = stmt.table
     sequences: list[Sequence] = []
     for column, options in stmt.sequences:

@@ -1,18 +1,23 @@
 """Checks the dependencies between user-defined types and the objects that use them."""
 
-from collections.abc import Container, Iterable, Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Container, Iterable, Mapping
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.model.dependencies import user_type
+from exdbsql.schema.model.canonical import with_renamed_type
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.queries import types_in_query
 from exdbsql.schema.model.relation_names import TakenNames
-from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.model.row_types import find_type, relation_of
+from exdbsql.schema.model.table import IndexDef, Table, View
+from exdbsql.schema.model.table_rules import MAX_COLUMNS, index_expressions
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
+from exdbsql.schema.types.composite_types import MAX_NESTING, Composite
 from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.nested_types import parts_of, user_types
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import is_built_in
 
@@ -43,14 +48,41 @@ def _taken(name: str) -> ProgrammingError:
     return ProgrammingError(f'type "{name}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
-def require_types(table: Table, types: Mapping[str, SqlType]) -> None:
-    """The enum types of a table's columns exist, with the same labels (42704)."""
+def require_types(table: Table, dictionary: "Dictionary") -> None:
+    """The types of a table's columns exist with the same definitions (42704), and can be stored."""
     for column in table.columns:
-        if (column.type.element or column.type).is_composite:
-            raise NotSupportedError("a column of a row type is not supported")
-        enum = user_type(column)
-        if enum is not None and types.get(enum.name) != enum:
-            raise type_missing(enum.name, types)
+        _require_storable(column.domain or column.type, table.name, dictionary)
+        check_composite(column.type.element or column.type)
+
+
+def check_composite(made: SqlType, dictionary: "Dictionary | None" = None) -> None:
+    """A type is within the limits (54001, 54011). The types of its parts exist in `dictionary`, if one is given."""
+    if isinstance(made, Composite) and made.depth > MAX_NESTING:
+        message = f"composite types can be nested at most {MAX_NESTING} levels deep"
+        raise ProgrammingError(message, sqlstate=sqlstate.STATEMENT_TOO_COMPLEX)
+    if isinstance(made, Composite) and len(made.members) > MAX_COLUMNS:
+        raise ProgrammingError(f"types can have at most {MAX_COLUMNS} columns", sqlstate=sqlstate.TOO_MANY_COLUMNS)
+    if dictionary is not None:
+        for part in parts_of(made):
+            _require_storable(part, made.name, dictionary)
+
+
+def _require_storable(declared: SqlType, owner: str, dictionary: "Dictionary") -> None:
+    """`owner` is the table or type that is to contain the values."""
+    for one in user_types(declared):
+        name = relation_of(one.name)
+        if isinstance(one, Composite):
+            if name == owner:
+                message = f"composite type {owner} cannot be made a member of itself"
+                raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+            if any(member.collation not in (None, *CODE_POINT_COLLATIONS) for member in one.members):
+                raise NotSupportedError(f'a column of type "{name}" is not supported, because a field has a collation')
+            table = dictionary.tables.get(name)
+            if one.source == "view" or (one.source == "table" and (table is None or table.query is not None)):
+                hint = "A column can have the row type of a table, if both tables are permanent or both are temporary."
+                raise NotSupportedError(f'a column of the row type of "{name}" is not supported', hint=hint)
+        if find_type(dictionary, one.name) != one:
+            raise type_missing(one.name, dictionary.types)
 
 
 def require_domain(name: str, types: Mapping[str, SqlType]) -> Domain:
@@ -80,20 +112,50 @@ def dependents_of(name: str, dictionary: "Dictionary") -> list[str]:
 def require_unused(name: str, dictionary: "Dictionary") -> None:
     """Nothing needs the type (2BP01)."""
     if lines := dependents_of(name, dictionary):
-        message = f"cannot drop type {name} because other objects depend on it"
-        hint = "Use DROP ... CASCADE to drop the dependent objects too."
-        raise ProgrammingError(
-            message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST, detail="\n".join(lines), hint=hint
-        )
+        raise in_use(f"type {name}", lines)
+
+
+def in_use(dropped: str, lines: list[str]) -> ProgrammingError:
+    """The error for an object that others depend on (2BP01)."""
+    message = f"cannot drop {dropped} because other objects depend on it"
+    hint = "Use DROP ... CASCADE to drop the dependent objects too."
+    state = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
+    return ProgrammingError(message, sqlstate=state, detail="\n".join(lines), hint=hint)
+
+
+def with_renamed_casts(dictionary: "Dictionary", name: str, new_name: str) -> "Dictionary":
+    """The dictionary whose expressions and queries use the new name of a type."""
+
+    def text(expression: str | None) -> Any:
+        return expression and with_renamed_type(expression, name, new_name)
+
+    def table(one: Table) -> Table:
+        columns = tuple(replace(c, default=text(c.default), generated=text(c.generated)) for c in one.columns)
+        checks = tuple(replace(check, expression=text(check.expression)) for check in one.checks)
+        return replace(one, columns=columns, checks=checks)
+
+    def index(one: IndexDef) -> IndexDef:
+        parts = tuple(replace(part, expression=text(part.expression)) for part in one.columns)
+        return replace(one, columns=parts, where=text(one.where))
+
+    def view(one: View) -> View:
+        return replace(one, query=text(one.query))
+
+    def users(part: str, change: Callable[[Any], Any]) -> Any:
+        entries = getattr(dictionary, part)
+        made = ((key, change(entries[key])) for key in sorted(dictionary.references.keys(("type", name), part)))
+        return entries.updated((key, new) for key, new in made if new != entries[key])
+
+    return replace(
+        dictionary, tables=users("tables", table), indexes=users("indexes", index), views=users("views", view)
+    )
 
 
 def _uses(name: str, table: Table) -> list[str]:
     lines = []
     for column in table.columns:
-        enum = user_type(column)
         if (
-            enum is not None
-            and enum.name == name
+            any(one.name == name for one in user_types(column.domain or column.type))
             or column.generated is not None
             and name in referenced_types(column.generated)
         ):

@@ -30,7 +30,7 @@ def read_create_domain(reader: TokenReader) -> CreateDomain:
     reader.accept("as")
     token, base = reader.peek(), read_declared_type(reader)
     if isinstance(base, Domain) or enum_of(base) is not None:
-        raise reader.not_supported("a domain over a user-defined type", at=token)
+        raise reader.not_supported("a domain over an enum or a domain", at=token)
     domain = Domain(name, base=base)
     while reader.peek() is not None:
         if reader.accept("default"):

@@ -7,7 +7,6 @@ Each kind of statement has its own module in this package. Other PostgreSQL DDL 
 """
 
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import replace
 from types import MappingProxyType
 from typing import Final
@@ -15,8 +14,6 @@ from typing import Final
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.tokens import Token, tokenize
-from exdbsql.schema.changes.enum_changes import altered_type
-from exdbsql.schema.changes.namespace_changes import moved_types
 from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
@@ -28,6 +25,7 @@ from exdbsql.schema.ddl.member_names import with_member_names
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_namespace_statement
 from exdbsql.schema.ddl.routines import read_routine_statement
+from exdbsql.schema.ddl.script_types import ScriptTypes
 from exdbsql.schema.ddl.sequences import read_sequence_name, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, accept_parameter_change, accept_tablespace
 from exdbsql.schema.ddl.table import read_create_table
@@ -37,12 +35,9 @@ from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.ddl.views import read_create_view, read_view_options
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
-    AlterDomain,
     AlterIndex,
-    AlterSchema,
     AlterSequence,
     AlterTable,
-    AlterType,
     AlterView,
     CommentOn,
     CreateIndex,
@@ -58,7 +53,6 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
     NoEffect,
-    SetSchema,
     SetViewOptions,
     command_tag,
 )
@@ -108,25 +102,13 @@ def parse_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[DdlSt
 def located_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[tuple[DdlStatement, int]]:
     """As `parse_ddl`, each statement with the offset where it begins."""
     located: list[tuple[DdlStatement, int]] = []
-    known = dict(types)
+    known = ScriptTypes(types)
     for tokens in split_tokens(tokenize(text)):
         reader = TokenReader(text, tokens, end=tokens[-1].end, types=known)
         stmt = read_ddl(reader)
         reader.expect_end()
         located.append((stmt, tokens[0].start))
-        if isinstance(stmt, CreateType):
-            known[stmt.type.name] = stmt.type
-        elif isinstance(stmt, AlterType) and stmt.name in known:
-            with suppress(ProgrammingError):  # the dictionary says it, in its turn
-                made = altered_type(known[stmt.name], stmt.action)
-                del known[stmt.name]
-                known[made.name] = made
-        elif isinstance(stmt, AlterDomain):
-            known[stmt.new.name] = stmt.new
-        elif isinstance(stmt, DropType):
-            known = {name: made for name, made in known.items() if name not in stmt.names}
-        elif isinstance(stmt, (SetSchema, AlterSchema)):
-            known |= moved_types(known, stmt)
+        known.follow(stmt)
     return located
 
 

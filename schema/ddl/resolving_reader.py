@@ -115,7 +115,7 @@ class ResolvingReader(TokenReader):
             if is_catalog and not names.is_relation(stored):
                 self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[0])}"
                 return
-            if reference.kind == "type" and stored not in names.dictionary.types:
+            if reference.kind == "type" and stored not in names.dictionary.all_types:
                 if reference.stored(Names(names.dictionary, STORED_PATH)) in names.dictionary.types:
                     raise ProgrammingError(f'type "{parts[-1]}" does not exist', sqlstate=UNDEFINED_OBJECT)
                 return

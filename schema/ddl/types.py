@@ -1,12 +1,31 @@
-"""Parses CREATE TYPE ... AS ENUM and ALTER TYPE. Composite, range and base types are not supported."""
+"""Parses CREATE TYPE and ALTER TYPE. Range and base types are not supported."""
+
+from typing import Final
 
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.changes.type_rules import require_new_type
-from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
-from exdbsql.schema.model.ddl_statements import AddLabel, AlterType, CreateType, RenameLabel, RenameType
+from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.storage import read_collation
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_statements import (
+    AddLabel,
+    AlterType,
+    AttributeChange,
+    ChangeAttributes,
+    CreateType,
+    RenameLabel,
+    RenameType,
+)
+from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
+from exdbsql.schema.types.composite_types import Attribute, composite_type
 from exdbsql.schema.types.enum_types import check_labels
-from exdbsql.schema.types.sql_types import enum_type
+from exdbsql.schema.types.nested_types import attribute
+from exdbsql.schema.types.pseudo_types import is_pseudo, read_routine_type
+from exdbsql.schema.types.sql_types import TEXT, enum_type
 from exdbsql.schema.types.token_reader import TokenReader
+
+_VERBS: Final = ("add", "drop", "alter")
 
 
 def read_create_type(reader: TokenReader) -> CreateType:
@@ -15,8 +34,11 @@ def read_create_type(reader: TokenReader) -> CreateType:
     name = read_relation_name(reader)
     with reader.at(token):
         require_new_type(name)
+    following = reader.peek(1)
+    if following is not None and following.is_symbol("(") and reader.accept("as"):
+        return CreateType(composite_type(name, _read_attributes(reader)))
     if not reader.next_is("as", "enum"):
-        raise reader.not_supported("a type other than AS ENUM")
+        raise reader.not_supported("a type other than an enum or a composite type")
     reader.accept("as", "enum")
     reader.expect_symbol("(")
     labels: list[str] = []
@@ -48,10 +70,64 @@ def read_alter_type(reader: TokenReader) -> AlterType:
         return AlterType(name, RenameLabel(label, _read_label(reader)))
     if reader.accept("rename", "to"):
         return AlterType(name, RenameType(reader.name("a type name")))
+    if reader.accept("rename", "attribute"):
+        old = reader.name("an attribute name")
+        reader.expect("to")
+        change = AttributeChange("rename", old, Attribute(reader.name("a new name"), TEXT))
+        reader.accept_one_of("cascade", "restrict")
+        return AlterType(name, ChangeAttributes((change,)))
+    if any(reader.next_is(verb, "attribute") for verb in _VERBS):
+        changes = [_read_change(reader)]
+        while reader.accept_symbol(","):
+            changes.append(_read_change(reader))
+        return AlterType(name, ChangeAttributes(tuple(changes)))
     token = reader.peek()
     if token is None:
-        raise reader.syntax_error(expected="ADD VALUE, RENAME VALUE or RENAME TO")
+        raise reader.syntax_error(expected="ADD, DROP, ALTER or RENAME")
     raise reader.not_supported(f"ALTER TYPE ... {token.value.upper()}")
+
+
+def _read_attributes(reader: TokenReader) -> list[Attribute]:
+    reader.expect_symbol("(")
+    found: dict[str, Attribute] = {}
+    while not reader.accept_symbol(")"):
+        if found:
+            reader.expect_symbol(",")
+        token, name = reader.peek(), reader.name("an attribute name")
+        if name in found:
+            with reader.at(token):
+                raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=DUPLICATE_COLUMN)
+        found[name] = _read_attribute(reader, name)
+    return list(found.values())
+
+
+def _read_attribute(reader: TokenReader, name: str) -> Attribute:
+    token, declared = reader.peek(), read_routine_type(reader)
+    if is_pseudo(declared):
+        with reader.at(token):
+            message = f'column "{name}" has pseudo-type {declared}'
+            raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
+    made, token = attribute(name, declared), reader.peek()
+    collation = read_collation(reader, made.type)
+    if collation not in (None, *CODE_POINT_COLLATIONS):
+        raise reader.not_supported(f'COLLATE "{collation}" in a composite type', at=token)
+    return made._replace(collation=collation)
+
+
+def _read_change(reader: TokenReader) -> AttributeChange:
+    """CASCADE and RESTRICT only concern typed tables, which do not exist."""
+    verb = reader.accept_one_of(*_VERBS)
+    if verb is None:
+        raise reader.syntax_error(expected="ADD, DROP or ALTER")
+    reader.expect("attribute")
+    if_exists = verb.is_word("drop") and read_if_exists(reader)
+    name = reader.name("an attribute name")
+    if verb.is_word("alter"):
+        reader.accept("set", "data")
+        reader.expect("type")
+    new = None if verb.is_word("drop") else _read_attribute(reader, name)
+    reader.accept_one_of("cascade", "restrict")
+    return AttributeChange(verb.value, name, new, if_exists)
 
 
 def _read_label(reader: TokenReader) -> str:

@@ -16,6 +16,7 @@ from exdbsql.schema.model.routines import Routine, RoutineName
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, View
 from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.types.composite_types import Attribute
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -102,7 +103,7 @@ class DropIndex(Statement):
 
 @dataclass(frozen=True, slots=True)
 class CreateType(Statement):
-    """``CREATE TYPE name AS ENUM (labels)``."""
+    """``CREATE TYPE name AS ENUM (labels)`` or ``AS (fields)``."""
 
     type: SqlType
 
@@ -145,12 +146,33 @@ class RenameType:
     name: str
 
 
+class AttributeChange(NamedTuple):
+    """ADD, DROP, ALTER or RENAME ATTRIBUTE. `new` is None for DROP, and has only the name for RENAME."""
+
+    verb: str
+    name: str
+    new: Attribute | None
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeAttributes:
+    """The actions of ALTER TYPE on the fields of a composite type."""
+
+    changes: tuple[AttributeChange, ...]
+
+    @property
+    def only_drops(self) -> bool:
+        """Whether all changes are DROP ATTRIBUTE."""
+        return all(change.verb == "drop" for change in self.changes)
+
+
 @dataclass(frozen=True, slots=True)
 class AlterType(Statement):
-    """``ALTER TYPE``, of an enum type."""
+    """``ALTER TYPE``."""
 
     name: str
-    action: AddLabel | RenameLabel | RenameType
+    action: AddLabel | RenameLabel | RenameType | ChangeAttributes
 
 
 @dataclass(frozen=True, slots=True)

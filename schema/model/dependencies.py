@@ -25,9 +25,12 @@ from exdbsql.schema.model.expressions import referenced_sequences, referenced_ty
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.queries import read_relations, types_in_query
 from exdbsql.schema.model.references import expression_references
+from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.table import Column, CommentKey, Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.nested_types import is_user_defined, parts_of, user_types
 from exdbsql.schema.types.sql_types import SqlType
 
 _SIGNS_OF_REFERENCES: Final = ("'", "$", "::", "cast", "CAST")
@@ -35,9 +38,9 @@ _SIGNS_OF_REFERENCES: Final = ("'", "$", "::", "cast", "CAST")
 
 
 def user_type(column: Column) -> SqlType | None:
-    """The domain or enum type of a column or of its elements."""
+    """The user-defined type of a column or of its elements."""
     innermost = column.type.element or column.type
-    return column.domain or (innermost if innermost.is_enum else None)
+    return column.domain or (innermost if is_user_defined(innermost) else None)
 
 
 def key_term(table: str, columns: Iterable[str]) -> Term:
@@ -52,6 +55,8 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
     match part:
         case "tables":
             yield from _table_terms(value)
+        case "types":
+            yield from _type_terms(parts_of(value))
         case "indexes":
             yield "columns", value.table
         case "sequences":
@@ -80,9 +85,16 @@ def _table_terms(table: Table) -> Iterator[Term]:
     yield from (("constraint name", name) for name in table.constraint_names)
     for key in table.foreign_keys:
         yield from (("parent", key.parent), key_term(key.parent, key.parent_columns))
-    yield from (("type", made.name) for made in map(user_type, table.columns) if made is not None)
+    yield from _type_terms(filter(None, map(user_type, table.columns)))
     if table.query is not None:
         yield ("materialized",)
+
+
+def _type_terms(declared: Iterable[SqlType]) -> Iterator[Term]:
+    """The user-defined types at any depth. A row type also depends on its table."""
+    for made in (nested for one in declared for nested in user_types(one)):
+        is_row_type = isinstance(made, Composite) and made.source != "type"
+        yield from ((word, relation_of(made.name)) for word in ("type", "columns")[: 1 + is_row_type])
 
 
 def _comment_terms(key: CommentKey) -> Iterator[Term]:

@@ -33,6 +33,7 @@ from exdbsql.schema.model.relation_names import RelationNames
 from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.script import dictionary_sql
+from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import (
     Check,
     Column,
@@ -92,7 +93,7 @@ class Dictionary:
         indexes: made by CREATE INDEX, by name; tables, indexes and keys share one namespace.
         version: grows by one with every statement that changed something.
         next_table_id: the id that the next table or sequence gets, from 1.
-        types: the enum types that CREATE TYPE made, by name.
+        types: the enum types, composite types and domains, by name.
         sequences: by name, those of serial and identity columns included.
         views: by name.
         comments: comment texts by object.
@@ -187,6 +188,11 @@ class Dictionary:
         for stmt in statements:
             made = made.with_ddl(stmt)
         return made
+
+    @property
+    def all_types(self) -> Mapping[str, SqlType]:
+        """The types and the row types, for parsing text that has stored names."""
+        return Names(self, STORED_PATH).types
 
     def table(self, name: str) -> Table:
         """The table called `name`. Raises ProgrammingError 42P01 if it does not exist."""
@@ -289,6 +295,8 @@ class Dictionary:
             return True  # The query layer checks the column when it binds the view.
         if key.kind == "INDEX" and key.name not in self.indexes:
             return self.table_of_key(key.name) is not None
+        if key.kind == "COLUMN" and table is None and key.name in self.types:
+            return key.part in dict(self.types[key.name].attributes or ())
         if key.kind == "COLUMN":
             return table is not None and table.has_column(key.part)
         if key.kind == "CONSTRAINT":

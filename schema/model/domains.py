@@ -12,9 +12,12 @@ from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.model.expressions import with_renamed_column
 from exdbsql.schema.model.table import Check, Column, Table, TableKind
 from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.nested_types import has_field_domains
 
 VALUE: Final = "value"
 """The name of the tested value in a domain's constraints."""
+FIELD_CHECK: Final = "domains of fields"
+"""The function that checks the fields of a composite value against their domains. It returns true or fails."""
 
 _over_column: Final = text_cache(1024)(with_renamed_column)
 
@@ -27,8 +30,13 @@ def expanded(table: Table) -> Table:
         if column.domain is not None
         for check in column.domain.checks
     )
+    of_fields = (
+        Check(FIELD_CHECK, f'"{FIELD_CHECK}"({quote_name(c.name)})') for c in table.columns if has_field_domains(c.type)
+    )
+    inherited += tuple(check for check in of_fields if check not in table.checks)
     columns = tuple(map(expanded_column, table.columns))
-    return table if columns == table.columns else replace(table, columns=columns, checks=inherited + table.checks)
+    is_same = columns == table.columns and not inherited
+    return table if is_same else replace(table, columns=columns, checks=inherited + table.checks)
 
 
 def expanded_column(column: Column) -> Column:

@@ -27,6 +27,7 @@ from exdbsql.schema.model.table import (
     View,
 )
 from exdbsql.schema.model.table_rules import default_check_name, has_unique_key
+from exdbsql.schema.types.composite_types import Composite, create_composite_sql
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
 
@@ -80,7 +81,9 @@ def _named_check(table: Table, check: Check) -> str:
 
 
 def create_type_sql(enum: SqlType) -> str:
-    """``CREATE TYPE name AS ENUM (labels)``, without a semicolon."""
+    """CREATE TYPE or CREATE DOMAIN, without a semicolon."""
+    if isinstance(enum, Composite):
+        return create_composite_sql(enum)
     if isinstance(enum, Domain):
         return create_domain_sql(enum)
     return f"CREATE TYPE {quote_name(enum.name)} AS ENUM ({', '.join(map(quote_text, enum.labels or ()))})"

@@ -31,7 +31,7 @@ class Reference(NamedTuple):
 
     def stored(self, names: Names) -> str:
         """The stored name of the object."""
-        return names.type(self.parts) if self.kind == "type" else names.relation(self.parts)
+        return names.type_or_relation(self.parts) if self.kind == "type" else names.relation(self.parts)
 
     def spelled(self, name: str) -> str:
         """The text that replaces this reference with `name`, which is SQL text."""
@@ -103,7 +103,7 @@ def shown_text(text: str, names: Names, *, query: bool = False) -> str:
         if reference.kind == "qualifier":
             return None
         stored = reference.stored(stored_names)
-        exists = stored in known.types if reference.kind == "type" else names.is_relation(stored)
+        exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)
         return names.shown(stored) if exists else None
 
     return _rewritten(text, shown, query=query)
@@ -127,7 +127,8 @@ def with_moved_names(
     """A stored expression or query after objects have got other stored names. `names` are those of its database."""
 
     def moved(reference: Reference) -> str | None:
-        new = (types if reference.kind == "type" else relations).get(reference.stored(names))
+        stored = reference.stored(names)
+        new = (types if reference.kind == "type" and stored in names.dictionary.types else relations).get(stored)
         if new is None:
             return None
         return ".".join(map(quote_name, split_name(new)[1:] if reference.kind == "qualifier" else (new,)))

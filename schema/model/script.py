@@ -20,7 +20,11 @@ from exdbsql.schema.model.printer import (
     sequence_owner_sql,
 )
 from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.table import ForeignKey, Table, View
+from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.nested_types import user_types
+from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -35,11 +39,15 @@ def dictionary_sql(dictionary: "Dictionary") -> list[str]:
     }
     free = [made for name, made in sorted(dictionary.sequences.items()) if name not in identities]
     script = _namespaces_sql(dictionary)
-    script += [f"{create_type_sql(made)};" for _, made in sorted(dictionary.types.items())]
+    types = dict(sorted(dictionary.types.items()))
+    absent = set(dictionary.tables)
+    script += _types_sql(types, absent)
     script += [f"{create_sequence_sql(made)};" for made in free]
     ordered, later = tables_in_order({name: t for name, t in dictionary.tables.items() if t.query is None})
     for table in ordered:
         script.append(create_table_sql(table, dictionary.indexes_of(table.name), identities.values()))
+        absent.remove(table.name)
+        script += _types_sql(types, absent)
     script += [f"{add_foreign_key_sql(dictionary.tables[name], key)};" for name, key in later]
     script += [f"{sequence_owner_sql(made)};" for made in free if made.owned_by is not None]
     materialized = {name: View(name, t.query) for name, t in dictionary.tables.items() if t.query is not None}
@@ -50,6 +58,22 @@ def dictionary_sql(dictionary: "Dictionary") -> list[str]:
             script.append(f"{create_view_sql(view)};")
     comments = sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part))
     return script + [f"{comment_sql(key, text)};" for key, text in comments]
+
+
+def _types_sql(waiting: dict[str, SqlType], absent: set[str]) -> list[str]:
+    """Take the types that need no row type of an `absent` table. A type follows those that it contains."""
+    ready = [made for made in waiting.values() if absent.isdisjoint(_row_types(made))]
+    ready.sort(key=lambda made: len(list(user_types(made))))
+    return [f"{create_type_sql(waiting.pop(made.name))};" for made in ready]
+
+
+def _row_types(declared: SqlType) -> set[str]:
+    found = user_types(declared)
+    return {relation_of(one.name) for one in found if isinstance(one, Composite) and one.source == "table"}
+
+
+def _has_types(table: Table, waiting: Mapping[str, Table]) -> bool:
+    return not any(name in waiting for column in table.columns for name in _row_types(column.type))
 
 
 def _namespaces_sql(dictionary: "Dictionary") -> list[str]:
@@ -65,9 +89,11 @@ def tables_in_order(tables: Mapping[str, Table]) -> tuple[list[Table], list[tupl
     ordered: list[Table] = []
     later: list[tuple[str, ForeignKey]] = []
     while waiting:
-        name = next((n for n, t in waiting.items() if not _missing_parents(t, waiting)), None)
+        name = next(
+            (n for n, t in waiting.items() if not _missing_parents(t, waiting) and _has_types(t, waiting)), None
+        )
         if name is None:  # a ring: the first table leaves out what cannot be there yet
-            name, table = next(iter(waiting.items()))
+            name, table = next(item for item in waiting.items() if _has_types(item[1], waiting))
             missing = _missing_parents(table, waiting)
             later += [(name, key) for key in table.foreign_keys if key.parent in missing]
             waiting[name] = replace(table, foreign_keys=tuple(k for k in table.foreign_keys if k.parent not in missing))

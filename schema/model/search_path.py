@@ -182,8 +182,8 @@ class Names:
 
     def type_or_relation(self, parts: Sequence[str]) -> str:
         """Like `type`, but a table or view stands for its row type."""
-        known = self.dictionary
-        return self._resolve(parts, lambda name: name in known.types or name in known.tables or name in known.views)
+        stored = self.type(parts)
+        return stored if stored in self.dictionary.types else self.relation(parts)
 
     def routines(self, parts: Sequence[str]) -> list[Routine]:
         """The routines that ``[[database.]schema.]name`` may mean, in the order of the path.
@@ -270,9 +270,7 @@ class _VisibleTypes(Mapping[str, SqlType]):
         names = self._names
         schema, is_qualified, name = spelling.partition(SEPARATOR)
         if not is_qualified:
-            stored = names.type((spelling,))
-            if stored not in names.dictionary.types:
-                stored = names.relation((spelling,))
+            stored = names.type_or_relation((spelling,))
         elif schema == TEMPORARY_SCHEMA and names.is_temporary(name):
             stored = name
         else:

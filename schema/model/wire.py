@@ -1,6 +1,6 @@
 """Converts definitions to and from lists that the codec can serialize.
 
-A type is encoded as its DDL text. A malformed list raises KeyError, TypeError, ValueError or ProgrammingError.
+A type is encoded as its DDL text, or as its structure if it has fields. A malformed list raises KeyError, TypeError, ValueError or ProgrammingError.
 :func:`exdbsql.schema.model.dictionary.dictionary_from_wire` converts these to ProtocolError.
 """
 
@@ -23,6 +23,7 @@ from exdbsql.schema.model.table import (
     View,
 )
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
+from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
 from exdbsql.schema.types.sql_types import SqlType, enum_type
 from exdbsql.schema.types.type_names import parse_declared_type, parse_type
 
@@ -43,14 +44,25 @@ def table_to_wire(table: Table) -> list[Any]:
 
 
 def type_to_wire(enum: SqlType) -> list[Any]:
-    """name, labels of an enum type; or name, base type, NOT NULL, default, checks of a domain."""
+    """name, labels of an enum type; or name, base type, NOT NULL, default, checks of a domain.
+
+    A type that is or contains a composite type is its structure alone.
+    """
+    if enum.is_composite or (isinstance(enum, Domain) and _has_structure(enum.base)):
+        return [structure_to_wire(enum)]
     if isinstance(enum, Domain):
         return [enum.name, str(enum.base), enum.not_null, enum.default, list(map(list, enum.checks))]
     return [enum.name, list(enum.labels or ())]
 
 
+def _has_structure(t: SqlType) -> bool:
+    return (t.element or t).is_composite
+
+
 def type_from_wire(packed: Any) -> SqlType:
     """The type that `type_to_wire` gave."""
+    if len(packed) == 1:
+        return structure_from_wire(packed[0])
     if len(packed) > 2:
         name, base, not_null, default, listed = packed
         checks = tuple(DomainCheck(_text(called), _text(text), bool(is_valid)) for called, text, is_valid in listed)
@@ -186,13 +198,17 @@ def _key_from_wire(packed: Any) -> UniqueKey:
 def column_to_wire(column: Column) -> list[Any]:
     """name, type, NOT NULL, default, generation expression, identity; the collation if there is one."""
     identity = column.identity.value if column.identity else None
-    packed = [column.name, str(column.domain or column.type), column.not_null, column.default, column.generated]
+    declared = (structure_to_wire if _has_structure(column.type) else str)(column.domain or column.type)
+    packed = [column.name, declared, column.not_null, column.default, column.generated]
     return [*packed, identity, column.collation] if column.collation else [*packed, identity]
 
 
 def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
     name, type_text, not_null, default, generated, identity, *collation = packed
-    base, domain = base_and_domain(parse_declared_type(_text(type_text), types) if types else _built_in(type_text))
+    if isinstance(type_text, str):
+        base, domain = base_and_domain(parse_declared_type(type_text, types) if types else _built_in(type_text))
+    else:
+        base, domain = base_and_domain(structure_from_wire(type_text))
     return Column(
         name=_text(name),
         type=base,

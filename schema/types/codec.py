@@ -20,6 +20,7 @@ extension Python class          bytes
 12        Inet                  PostgreSQL's binary format
 13        Infinite              ``infinity``, then 1, 1, signed: the extension of the type, the sign
 14        Record                field names and values as a msgpack array; only in results
+15        Record                its composite type, packed, and its values as a msgpack array
 ========= ===================== =====================================================================
 
 Multi-byte integers are big-endian. Extension numbers are never reused, because different versions share the format. A
@@ -31,12 +32,15 @@ import uuid
 from collections.abc import Iterable, Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal, InvalidOperation
+from functools import lru_cache
 from typing import Any, Final
 
 import msgpack
 
 from exdbsql.schema.base.packers import Packers
-from exdbsql.schema.errors import DataError, InternalError, ProtocolError
+from exdbsql.schema.errors import DatabaseError, DataError, InternalError, ProtocolError
+from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
 from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue
@@ -61,6 +65,7 @@ ENUM_VALUE: Final = 11
 INET: Final = 12
 INFINITE: Final = 13
 RECORD: Final = 14
+COMPOSITE: Final = 15
 
 _INFINITE_BYTES: Final = b"\xc7\x0a\x0dinfinity"
 _INFINITE_VALUES: Final[dict[int, Any]] = {
@@ -93,6 +98,14 @@ def pack(obj: object) -> bytes:
     """
     try:
         return _packers.pack(obj)
+    except (TypeError, ValueError, OverflowError, BufferError) as problem:
+        raise InternalError(f"cannot pack this value: {problem}") from problem
+
+
+def pack_for_client(obj: object) -> bytes:
+    """Like `pack`, but a composite value is a plain record, which every client can decode."""
+    try:
+        return _client_packers.pack(obj)
     except (TypeError, ValueError, OverflowError, BufferError) as problem:
         raise InternalError(f"cannot pack this value: {problem}") from problem
 
@@ -193,6 +206,8 @@ def _extend(value: object) -> Any:
     if isinstance(value, Inet):
         return _extension(INET, value.to_bytes())
     if isinstance(value, Record):
+        if value.shape.composite is not None:
+            return _extension(COMPOSITE, pack([_packed_type(value.shape.composite), value.values]))
         return _extension(RECORD, pack([value.names, value.values]))
     if isinstance(value, int):
         size = value.bit_length() // 8 + 1
@@ -200,6 +215,41 @@ def _extend(value: object) -> Any:
             raise InternalError(f"cannot pack an integer of {size} bytes")
         return _extension(BIG_INTEGER, value.to_bytes(size, "big", signed=True))
     raise InternalError(f"cannot pack a value of the Python class {type(value).__name__}")
+
+
+def _extend_for_client(value: object) -> Any:
+    if isinstance(value, Decimal):
+        return _new_tuple(msgpack.ExtType, (DECIMAL, str(value).encode()))
+    kind = type(value)
+    if kind is Record or kind is Array:
+        nested: Any = value
+        parts = nested.elements if kind is Array else [nested.names, nested.values]
+        return _extension(ARRAY if kind is Array else RECORD, pack_for_client(parts))
+    return _extend(value)
+
+
+@lru_cache(256)
+def _packed_type(composite: Composite) -> bytes:
+    return pack(structure_to_wire(composite))
+
+
+@lru_cache(256)
+def _unpacked_shape(data: bytes) -> Shape:
+    try:
+        found = structure_from_wire(unpack(data))
+    except DatabaseError as problem:
+        raise ProtocolError(f"malformed composite type: {problem}") from problem
+    if not isinstance(found, Composite):
+        raise ProtocolError("malformed composite type")
+    return found.shape
+
+
+def _restore_composite(data: bytes) -> Record:
+    packed_type, values = unpack(data, None, use_list=False)
+    shape = _unpacked_shape(packed_type)
+    if type(values) is not tuple or len(values) != len(shape.names):
+        raise ProtocolError("malformed composite value")
+    return Record(values, shape)
 
 
 def _restore_infinite(data: bytes) -> Any:
@@ -250,6 +300,7 @@ def _restore_enum_value(data: bytes) -> EnumValue:
 
 
 _packers: Final = Packers(default=_extend, unicode_errors="surrogatepass")
+_client_packers: Final = Packers(default=_extend_for_client, unicode_errors="surrogatepass")
 
 _RESTORERS: Final = {
     DECIMAL: _restore_decimal,
@@ -264,6 +315,7 @@ _RESTORERS: Final = {
     ARRAY: _restore_array,
     INET: Inet.from_bytes,
     RECORD: _restore_record,
+    COMPOSITE: _restore_composite,
     INFINITE: _restore_infinite,
     ENUM_VALUE: _restore_enum_value,
 }

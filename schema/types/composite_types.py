@@ -28,6 +28,11 @@ class Attribute(NamedTuple):
     domain: Domain | None = None
     collation: str | None = None
 
+    @property
+    def declared(self) -> SqlType:
+        """The type as it was written."""
+        return self.domain or self.type
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Composite(SqlType):
@@ -36,21 +41,32 @@ class Composite(SqlType):
     Attributes:
         members: the fields as they were declared. `attributes` has their names and types.
         source: what defines the type.
+        depth: 1, plus the greatest depth of a field's type.
         shape: makes a value from stored values of the fields.
     """
 
     members: tuple[Attribute, ...]
     source: Source = "type"
+    depth: int = field(init=False, compare=False, repr=False)
     shape: Shape = field(init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         attributes = tuple((member.name, member.type) for member in self.members)
-        made = {"attributes": attributes, "shape": Shape(attributes, composite=self), "exact": None, "_guard": None}
+        made: dict[str, Any] = {
+            "attributes": attributes,
+            "shape": Shape(attributes, composite=self),
+            "exact": None,
+            "_guard": None,
+        }
+        made["depth"] = 1 + max((getattr(kind.element or kind, "depth", 0) for _, kind in attributes), default=0)
         for name, value in (made | {"coerce": self._coerce, "parse": self._parse, "format": value_to_text}).items():
             object.__setattr__(self, name, value)
 
     def __reduce__(self) -> tuple[object, ...]:
         return partial(Composite, members=self.members, source=self.source), (self.name,)
+
+    def __hash__(self) -> int:
+        return hash(self.name)
 
     def __str__(self) -> str:
         return quote_name(self.name)
@@ -83,3 +99,12 @@ def wrong_field_count(target: SqlType, count: int) -> ProgrammingError:
     """The error for a row with another number of fields than `target` (42846)."""
     detail = f"Input has too {'few' if count < len(target.attributes or ()) else 'many'} columns."
     return ProgrammingError(f"cannot cast type record to {target}", sqlstate=sqlstate.CANNOT_COERCE, detail=detail)
+
+
+def create_composite_sql(made: Composite) -> str:
+    """The CREATE TYPE statement."""
+    fields = (
+        f"{quote_name(one.name)} {one.declared}" + (f" COLLATE {quote_name(one.collation)}" if one.collation else "")
+        for one in made.members
+    )
+    return f"CREATE TYPE {made} AS ({', '.join(fields)})"

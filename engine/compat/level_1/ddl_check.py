@@ -20,6 +20,7 @@ from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
 )
 from exdbsql.schema.types import type_names
+from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.token_reader import TokenReader
@@ -56,6 +57,9 @@ def _read_ddl(current: AnyFunction, reader: TokenReader) -> DdlStatement:
     statement: DdlStatement = current(reader)
     text = reader.slice(start, reader.previous_end())
     for part in _parts(statement):
+        kind = getattr(part, "type", None)
+        if isinstance(kind, SqlType) and any(one.is_composite for one in user_types(kind)):
+            LEVEL_1.refuse("a composite type")
         if (unknown := allow_list.unknown_part(part, allow_list.DDL)) is not None:
             LEVEL_1.refuse(_FEATURES.get(unknown, "this form of the statement"))
     tokens = tokenize(text)

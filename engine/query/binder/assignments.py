@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple
+from itertools import takewhile
+from typing import Any, NamedTuple
 
 from exdbsql.engine.query.binder import rows, structures
 from exdbsql.engine.query.binder.definitions import bound_default
@@ -12,7 +13,8 @@ from exdbsql.engine.query.binder.jsonb_assignment import assign_member
 from exdbsql.engine.query.binder.select_list import expanded
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.library.array_blocks import assigned_block, assigned_cell
-from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice
+from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice, element_at
+from exdbsql.engine.query.library.record_values import with_field
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Source
@@ -21,6 +23,7 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.model.table import Column as TableColumn
 from exdbsql.schema.model.table import Identity, Table
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import INTEGER, SqlType
 
 
@@ -72,8 +75,11 @@ class InsertedRows:
         self._check_count(node, count)
         types = [self._table.columns[position].type for position in self.positions[:count]]
         for i, column in enumerate(self._columns):
-            if column.path and not _is_slice(column.path[0]):
-                types[i] = types[i].element or types[i]
+            for step in column.path:
+                if isinstance(step, str):
+                    types[i] = dict(types[i].attributes or ()).get(step, types[i])
+                elif not step.is_slice:
+                    types[i] = types[i].element or types[i]
         return types
 
     def row(self, node: syntax.Node, values: Sequence[Value]) -> list[Expr]:
@@ -88,7 +94,7 @@ class InsertedRows:
             path = self._columns[i].path if self._columns else ()
             if value.expr is None and not path:
                 continue
-            expr = _assigned(self._binder, table, position, path, new[position], value)
+            expr = _assigned(self._binder, column, path, new[position], value)
             if column.identity is None or self._overriding is None:
                 _require_writable(context, value.node, table, position, inserting=True)
             if column.identity is None or self._overriding != "user":
@@ -121,7 +127,7 @@ def updated_row(binder: ExpressionBinder, assignments: Sequence[syntax.Assignmen
                 new[position] = bound_default(context.dictionary, table, position)
             else:
                 _require_writable(context, value.node, table, position, inserting=False)
-                new[position] = _assigned(binder, table, position, column.path, new[position], value)
+                new[position] = _assigned(binder, table.columns[position], column.path, new[position], value)
     return tuple(new)
 
 
@@ -171,19 +177,14 @@ def _require_writable(
     raise problem
 
 
-def _is_slice(step: syntax.Index | str) -> bool:
-    return isinstance(step, syntax.Index) and step.is_slice
-
-
 def _assigned(
-    binder: ExpressionBinder, table: Table, position: int, path: Sequence[syntax.Index | str], old: Expr, value: Value
+    binder: ExpressionBinder, column: TableColumn, path: Sequence[syntax.Index | str], old: Expr, value: Value
 ) -> Expr:
-    """The value of a column after ``c = v``, ``c[i] = v``, ``c[i:j] = v`` or ``c[key]... = v``."""
-    context, column, node = binder.context, table.columns[position], value.node
+    """The value of a column after ``c = v``, ``c[i] = v``, ``c[i:j] = v``, ``c[key]... = v`` or ``c.f... = v``."""
+    context, node = binder.context, value.node
     indexes = [step for step in path if isinstance(step, syntax.Index)]
     if len(indexes) < len(path):
-        message = f'cannot assign to a field of column "{column.name}" because its type is not a composite type'
-        raise context.error(node, message, sqlstate.DATATYPE_MISMATCH)
+        return _assigned_below_field(binder, column, path, old, value)
     if value.expr is None:
         raise context.error(node, "cannot set an array element to DEFAULT", sqlstate.FEATURE_NOT_SUPPORTED)
     if not path or column.type.name == "jsonb":
@@ -204,6 +205,42 @@ def _assigned(
     new = operators.assigned(context, node, value.expr, column.type.element, column.name)
     template, names = "assigned_element({0}, {1}, {2})", (("assigned_element", assigned_element),)
     return Call(column.type, False, "assignment", template, (old, at, new), strict=False, names=names)
+
+
+def _assigned_below_field(
+    binder: ExpressionBinder, column: TableColumn, path: Sequence[syntax.Index | str], old: Expr, value: Value
+) -> Expr:
+    """An assignment whose path has a field name. The other fields of a NULL row become NULL."""
+    context, kind, name = binder.context, column.type, path[0]
+    if value.expr is None:
+        raise context.error(value.node, "cannot set a subfield to DEFAULT", sqlstate.FEATURE_NOT_SUPPORTED)
+    if not isinstance(name, str):
+        indexes = list(takewhile(lambda step: not isinstance(step, str), path))
+        element = _element(binder, old, indexes)
+        new = _assigned(binder, TableColumn(column.name, element.known_type), path[len(indexes) :], element, value)
+        return _assigned(binder, column, indexes, old, Value(value.node, new))
+    where = f'cannot assign to field "{name}" of column "{column.name}" because'
+    if not isinstance(kind, Composite):
+        raise context.error(value.node, f"{where} its type {kind} is not a composite type", sqlstate.DATATYPE_MISMATCH)
+    if name not in kind.shape.names:
+        message = f"{where} there is no such column in data type {kind}"
+        raise context.error(value.node, message, sqlstate.UNDEFINED_COLUMN)
+    at = kind.shape.names.index(name)
+    field = Call(kind.shape.types[at], True, "field", f"{{0}}.values[{at}]", (old,))
+    new = _assigned(binder, TableColumn(name, field.known_type), path[1:], field, value)
+    names = ("with_field", with_field), ("shape", kind.shape)
+    return Call(kind, False, "assignment", f"with_field(shape, {{0}}, {at}, {{1}})", (old, new), False, names=names)
+
+
+def _element(binder: ExpressionBinder, array: Expr, indexes: Sequence[Any]) -> Expr:
+    """The array element whose field is assigned."""
+    kind = array.known_type.element
+    if kind is None or any(index.is_slice for index in indexes):
+        message = f"cannot assign to a field of a subscripted value of type {array.type}"
+        raise binder.context.error(indexes[0], message, sqlstate.DATATYPE_MISMATCH)
+    args = (array, *(structures.slice_bounds(binder, index)[1] for index in indexes))
+    template = f"element_at({', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    return Call(kind, True, "subscript", template, args, strict=False, names=(("element_at", element_at),))
 
 
 def _assigned_in_dimensions(

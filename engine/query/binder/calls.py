@@ -11,6 +11,7 @@ from exdbsql.engine.query.binder import (
     aggregates,
     conditional,
     datetimes,
+    field_domains,
     json_records,
     named_arguments,
     records,
@@ -40,6 +41,7 @@ FORMS: Final[dict[str, Callable[[ExpressionBinder, syntax.Call], Expr]]] = {
     **special_functions.FORMS,
     **conditional.FORMS,
     **datetimes.FORMS,
+    **field_domains.FORMS,
     **json_records.FORMS,
     **texts.FORMS,
 }
@@ -56,6 +58,8 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         match = routine_lookup.find(binder, node, is_built_in=_is_built_in(context, node))
         if match is None and node.name != bare_name(node.name):
             node = replace(node, name=bare_name(node.name))
+    if match is None and (field := records.field_by_call(binder, node, is_built_in=_is_built_in(context, node))):
+        return field
     if match is None and _is_cast(context, node):
         cast = binder.bind(_as_cast(node))
         if isinstance(node.args[0], syntax.Row) or whole_rows.source_of(binder, node.args[0]) is not None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.binder import catalog_functions, domain_casts, records, row_types, structures
+from exdbsql.engine.query.binder import catalog_functions, domain_casts, field_domains, records, row_types, structures
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
 from exdbsql.engine.query.functions.relative_dates import is_relative_constant
 from exdbsql.engine.query.ir.expressions import Const, Expr
@@ -36,12 +36,11 @@ def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
     if alias is not None:
         return alias
     target, domain = base_and_domain(declared_type(context, node.type))
-    if target.attributes is not None:
-        return records.cast(binder, node, target)
-    if (target.element or target).is_record:
-        return _to_records(binder, node, target)
     value: Expr
-    if isinstance(operand, syntax.Array) and not operand.elements and target.is_array:
+    if (target.element or target).is_record:
+        value = records.cast(binder, node, target) if target.is_composite else _to_records(binder, node, target)
+        value = field_domains.checked(context.dictionary, value) if domain is None else value
+    elif isinstance(operand, syntax.Array) and not operand.elements and target.is_array:
         value = Const(target, False, Array())
     elif isinstance(operand, syntax.Array) and target.is_array:
         value = operators.cast(context, node, array_for(binder, operand, target), target)

@@ -75,7 +75,11 @@ def new_expression(
         scope.add(source)
     context.next_rel = rel + 1
     value = in_utc(ExpressionBinder(context, scope, QueryBinder(context), place).bind, node)
-    if place == "an index expression" and value.type is not None and (value.type.element or value.type).is_record:
+    if (
+        place == "an index expression"
+        and value.type is not None
+        and (value.type.element or value.type).name == "record"
+    ):
         raise context.error(node, "an index column cannot have the pseudo-type record", INVALID_TABLE_DEFINITION)
     return context, node, collate_definition(value, table, rel)
 

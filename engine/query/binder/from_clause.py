@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.joins import JoinBinder
 from exdbsql.engine.query.binder.locking_clauses import InheritedClause, Locking, locked_tables, result_columns
+from exdbsql.engine.query.binder.row_types import type_of_view
 from exdbsql.engine.query.binder.system_columns import needs_row_ids, scan_of
 from exdbsql.engine.query.binder.system_relations import system_relation
 from exdbsql.engine.query.binder.table_functions import FunctionsInFrom
@@ -137,6 +138,7 @@ class FromBinder:
         for i, (name, column) in enumerate(zip(view.columns, columns, strict=False)):
             columns[i] = OutputColumn(name, column.type, column.nullable)
         source = self.add(node, alias, rel, columns)
+        source.row_type = type_of_view(view, columns)
         source.schemas, source.origins = schemas_of(view), _own_columns(class_oid(view.name), source)
         return Derived(rel, plan, alias, len(output_columns(plan)))
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.query.binder import field_domains
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.engine.query.functions.signatures import Function, Resolved
 from exdbsql.engine.query.ir.expressions import Call, Expr, null
@@ -31,7 +32,7 @@ def _populate(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     names = ("populate", populate_recordset if is_set else populate_record), ("shape", shape_of(base.type))
     call = Call(base.type, not is_set, name, "populate(shape, {0}, {1})", args, strict=False, names=names)
     if not is_set:
-        return call
+        return field_domains.checked(context.dictionary, call)
     function = Function(name, (base.type, JSONB), base.type, call.template)
     return binder.set_call(node, call, Resolved(function, (None, None), base.type, ((name, base.type),)))
 

@@ -61,6 +61,8 @@ def whole_row(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Ex
     context, fields = binder.context, whole_rows.columns(source)
     if source.table is not None:  # An alias does not change the type.
         record = record_call(row_type(source.table), fields)
+    elif source.row_type is not None:
+        record = record_call(source.row_type, fields)
     else:
         record = of_fields(context, fields, source.names)
     return only_if(whole_rows.is_present(binder, node, source), record)
@@ -92,8 +94,22 @@ def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
         raise binder.context.error(node, f'column reference "{node.name}" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
     if not matches:
         message = f'could not identify column "{node.name}" in record data type'
+        if record.known_type.is_composite:
+            message = f'column "{node.name}" not found in data type {record.known_type.name}'
         raise binder.context.error(node, message, sqlstate.UNDEFINED_COLUMN)
     return matches[0]
+
+
+def field_by_call(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool) -> Expr | None:
+    """``name(row)`` as the field of a row. None for any other call."""
+    if len(node.args) != 1 or not isinstance(node.args[0], (syntax.ColumnRef, syntax.Field, syntax.Star)):
+        return None
+    if is_built_in or node.schema or node.over or node.is_distinct or node.is_variadic or node.order or node.filter:
+        return None
+    source = whole_rows.source_of(binder, node.args[0])
+    kind = binder.bind(node.args[0]).type if source is None else None
+    names = source.names if source is not None else dict(kind.attributes or ()) if kind is not None else ()
+    return field(binder, syntax.Field(node.start, node.args[0], node.name)) if node.name in names else None
 
 
 def star_fields(binder: ExpressionBinder, node: syntax.Expression) -> list[tuple[str, Expr]] | None:

@@ -1,6 +1,8 @@
 """Resolves the types that only the binder can complete: the row types of views, and the types of routines."""
 
-from exdbsql.engine.query.ir.plan import output_columns
+from collections.abc import Sequence
+
+from exdbsql.engine.query.ir.plan import OutputColumn, output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.schema.model.dictionary import Dictionary
@@ -37,7 +39,11 @@ def view_row_type(dictionary: Dictionary, view: View) -> Composite:
     context = StatementContext.of(parsed, dictionary, ())
     context.only_checks = True
     assert isinstance(parsed.tree, syntax.Query)
-    columns = output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None)))
+    return type_of_view(view, output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None))))
+
+
+def type_of_view(view: View, columns: Sequence[OutputColumn]) -> Composite:
+    """The type of a view's rows, given the columns of its query."""
     names = [*view.columns, *(column.name for column in columns[len(view.columns) :])]
     members = (Attribute(name, column.type or TEXT) for name, column in zip(names, columns, strict=True))
     return composite_type(row_type_name(view.name), members, "view")

@@ -12,9 +12,10 @@ from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
-from exdbsql.schema.changes.type_rules import enum_of
+from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import CatalogType
+from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.sql_types import (
     INTEGER,
     TEXT,
@@ -55,8 +56,8 @@ def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if len(node.args) != 1:
         raise binder.context.error(node, "function pg_typeof takes one argument", sqlstate.UNDEFINED_FUNCTION)
     arg = binder.bind(node.args[0])
-    if arg.type is not None and (enum := enum_of(arg.type)) is not None:
-        name = binder.context.names.shown(enum.name) + ("" if enum is arg.type else "[]")
+    if arg.type is not None and is_user_defined(own := arg.type.element or arg.type):
+        name = binder.context.names.shown(relation_of(own.name)) + ("" if own is arg.type else "[]")
     else:
         name = "unknown" if arg.type is None else arg.type.alias if isinstance(arg.type, CatalogType) else arg.type.name
     result = Const(TEXT, False, name)

@@ -79,6 +79,8 @@ class FunctionsInFrom:
         rel = self.context.new_rel()
         source = self.owner.add(replace(node, alias=None) if typed else node, name, rel, columns)
         source.is_scalar = is_scalar and not (node.with_ordinality and alias is not None and alias.columns)
+        if (kind := first.call.type) is not None and kind.is_composite and len(columns) == len(kind.attributes or ()):
+            source.row_type = kind
         widths = tuple(len(f.columns) for f in functions)
         return FunctionScan(rel, tuple(f.call for f in functions), widths, name, node.with_ordinality)
 

@@ -10,6 +10,7 @@ from exdbsql.engine.query.catalog.standard_routines import yes
 from exdbsql.schema.model.access import PUBLIC, ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
+from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import NAME, OID, SqlType
 
@@ -30,7 +31,7 @@ def _tables(source: CatalogSource) -> Rows:
 
 
 def _data_type(t: SqlType) -> tuple[Any, ...]:
-    name = "ARRAY" if t.is_array else "USER-DEFINED" if t.is_enum else t.name
+    name = "ARRAY" if t.is_array else "USER-DEFINED" if is_user_defined(t) else t.name
     return (
         name,
         t.length,
@@ -42,7 +43,7 @@ def _data_type(t: SqlType) -> tuple[Any, ...]:
 def _type_details(source: CatalogSource, t: SqlType, collation: str | None) -> tuple[Any, ...]:
     base = t.element or t
     database, schema, name = source.full_name(base.name)
-    if not base.is_enum:
+    if not is_user_defined(base):
         schema, name = "pg_catalog", TYPES.by_name[base.name].short_name
     octets = (4 * t.length if t.length else 2**30) if t.is_text and t != NAME else None
     radix = 10 if t.name == "numeric" else 2 if t.name in _BITS else None
@@ -74,6 +75,16 @@ def _columns(source: CatalogSource) -> Rows:
                 *(source.full_name(column.domain.name) if column.domain else [None] * 3),
                 *(map(str, (s.start, s.increment, s.maximum, s.minimum)) if s else [None] * 4),
                 *(yes(s and s.cycle), str(position), yes(table), "NO"),
+                *_rare_details(source, column.collation),
+            )
+
+
+def _attributes(source: CatalogSource) -> Rows:
+    for name in source.composites:
+        for position, column in enumerate(source.columns(name), 1):
+            yield (
+                *(*source.full_name(name), column.name, position, None, "YES", *_data_type(column.type)),
+                *(*_type_details(source, column.type, column.collation), str(position), "NO"),
                 *_rare_details(source, column.collation),
             )
 
@@ -196,6 +207,13 @@ RELATIONS: Final = {
         "identity_maximum identity_minimum identity_cycle dtd_identifier is_updatable is_self_referencing "
         + _RARE_DETAILS,
         _columns,
+    ),
+    "attributes": SystemView(
+        "udt_catalog udt_schema udt_name attribute_name ordinal_position:i attribute_default is_nullable data_type "
+        "character_maximum_length:i numeric_precision:i numeric_scale:i character_octet_length:i "
+        "numeric_precision_radix:i datetime_precision:i interval_type collation_name attribute_udt_catalog "
+        f"attribute_udt_schema attribute_udt_name dtd_identifier is_derived_reference_attribute {_RARE_DETAILS}",
+        _attributes,
     ),
     "table_constraints": SystemView(
         f"{_CONSTRAINT} {_TABLE} constraint_type is_deferrable initially_deferred enforced nulls_distinct",

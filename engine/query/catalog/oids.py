@@ -11,6 +11,8 @@ from zlib import crc32
 
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.interval_fields import FIELDS
@@ -110,6 +112,8 @@ def user_type_oids(name: str) -> tuple[int, int]:
 def type_oid(t: SqlType) -> int:
     """The number of a type."""
     element = t.element or t
+    if isinstance(element, Composite) and element.source != "type":
+        return row_type_oids(relation_of(element.name))[t.is_array]
     if element.is_enum or element.name not in TYPES.by_name:
         return user_type_oids(element.name)[t.is_array]
     return built_in_type_oid(t.name)

@@ -53,6 +53,9 @@ def _classes(source: CatalogSource) -> Rows:
         )
     for name in source.sequences:
         yield _class_row(source, ObjectKey("sequence", name), name, "S", len(SEQUENCE_COLUMNS))
+    for name, made in source.composites.items():
+        own = row(reltype=oids.type_oid(made), relfilenode=0, relacl=None)
+        yield _class_row(source, ObjectKey("type", name), name, "c", len(made.members)) | own
 
 
 def is_required(table: Table | None, column: Column) -> bool:

@@ -12,6 +12,7 @@ from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Table
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, OIDVECTOR
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.pseudo_types import parse_routine_type
 from exdbsql.schema.types.sql_types import (
@@ -56,6 +57,7 @@ class CatalogSource(ABC):
         self.types = self._own(dictionary.types)
         self.domains = {name: t for name, t in self.types.items() if isinstance(t, Domain)}
         self._routine_types: dict[str, SqlType] = {}
+        self.composites = {name: t for name, t in self.types.items() if isinstance(t, Composite)}
 
     def _own(self, objects: Mapping[str, _T]) -> dict[str, _T]:
         return {name: objects[name] for name in sorted(objects) if self.names.in_database(name)}
@@ -113,7 +115,10 @@ class CatalogSource(ABC):
         return [one for triggers in self._own(self.dictionary.triggers).values() for one in triggers]
 
     def columns(self, name: str) -> tuple[Column, ...]:
-        """The columns of a table or view."""
+        """The columns of a table, view or composite type."""
+        if name in self.composites and name not in self.tables:
+            members = self.composites[name].members
+            return tuple(Column(one.name, one.type, domain=one.domain, collation=one.collation) for one in members)
         return self.tables[name].columns if name in self.tables else self.view_columns(name)
 
     @cached_property
@@ -145,7 +150,8 @@ class CatalogSource(ABC):
     @cached_property
     def relations(self) -> dict[int, str]:
         """The stored names of all relations, by OID."""
-        return {oids.class_oid(name): name for name in (*self.tables, *self.views, *self.sequences, *self.indexes)}
+        names = (*self.tables, *self.views, *self.sequences, *self.indexes, *self.composites)
+        return {oids.class_oid(name): name for name in names}
 
     @cached_property
     def namespaces(self) -> dict[str, int]:

@@ -1,6 +1,7 @@
 """Builds the catalog relations that describe types, and names types by OID."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, roles
@@ -48,20 +49,19 @@ def _row_types(source: CatalogSource) -> Iterator[dict[str, Any]]:
         yield from _with_array(t, typnamespace=source.namespace(name), typowner=owner, typrelid=oids.class_oid(name))
 
 
-def _all_type_rows(source: CatalogSource) -> Rows:
-    return [*type_rows(source), *_row_types(source)]
-
-
 def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
-    """The rows of pg_type, without the row types of relations."""
+    """The rows of pg_type."""
     found = [one for t in TYPES for one in _with_array(t)]
     for name in source.types:
         key = ObjectKey("type", name)
         t = TypeDefinition(name, bare_name(name), *oids.user_type_oids(name), 4, "Eip", io_prefix="enum_")
+        if name in source.composites:
+            t = replace(t, length=-1, layout="Cdx", io_prefix="record_")
         found += _with_array(
-            t, typnamespace=source.namespace(name), typowner=roles.owner_id(source.access, key),
+            t, typrelid=oids.class_oid(name) if name in source.composites else 0, typnamespace=source.namespace(name), typowner=roles.owner_id(source.access, key),
             typacl=roles.acl_items(source.access, key),
         )  # fmt: skip
+    found += _row_types(source)
     by_oid = {one["oid"]: one for one in found}
     for domain in source.domains.values():
         base = by_oid[oids.type_oid(domain.base)]
@@ -114,7 +114,9 @@ def operator_class(t: SqlType, declared: str | None = None) -> int:
     """The OID of the declared operator class, or of the type's default."""
     if declared is not None and t.is_text:
         return oids.oid_of("opclass", declared)
-    definition = TYPES.by_name["anyarray" if t.is_array else "anyenum" if t.is_enum else t.name]
+    definition = TYPES.by_name[
+        "anyarray" if t.is_array else "anyenum" if t.is_enum else "record" if t.is_record else t.name
+    ]
     return operator_class_oid(definition if definition in ORDERED_TYPES else TYPES.by_name["text"])
 
 
@@ -152,7 +154,7 @@ RELATIONS: Final = {
         "typisdefined:b typdelim:c typrelid:o typsubscript:p typelem:o typarray:o typinput:p typoutput:p typreceive:p "
         "typsend:p typmodin:p typmodout:p typanalyze:p typalign:c typstorage:c typnotnull:b typbasetype:o typtypmod:i "
         "typndims:i typcollation:o typdefaultbin typdefault typacl:T",
-        _all_type_rows,
+        type_rows,
     ),
     "pg_enum": SystemView("oid:o enumtypid:o enumsortorder:f enumlabel:n", _labels),
     "pg_opclass": SystemView(

@@ -96,7 +96,7 @@ def _in_session(expression: str) -> str:
 def _converting_in_zone(text: str, dictionary: Dictionary) -> str:
     """Make the session compute each ``ALTER ... TYPE`` whose result depends on its time zone."""
     with suppress(Error):
-        match parse_ddl(text, dictionary.types):
+        match parse_ddl(text, dictionary.all_types):
             case [AlterTable(name=name, actions=actions)] if name in dictionary.tables:
                 changes = [action for action in actions if isinstance(action, SetType)]
                 for action, tokens in reversed(list(zip(changes, _type_clauses(text), strict=False))):
@@ -112,7 +112,7 @@ def _converting_in_zone(text: str, dictionary: Dictionary) -> str:
 def _adding_in_zone(text: str, dictionary: Dictionary) -> str:
     """Make the session fill each new column whose default depends on its time zone, and then restore the default."""
     with suppress(Error):
-        match parse_ddl(text, dictionary.types):
+        match parse_ddl(text, dictionary.all_types):
             case [AlterTable(name=name, actions=actions)] if name in dictionary.tables:
                 for action, tokens in reversed(list(zip(actions, _clauses(text), strict=False))):
                     if not isinstance(action, AddColumn) or (default := action.column.default) is None:
@@ -184,7 +184,7 @@ def _with_strings(text: str, values: dict[Token, str]) -> str:
 
 
 def _bind(text: str, before: Dictionary) -> None:
-    for statement in parse_ddl(text, before.types):
+    for statement in parse_ddl(text, before.all_types):
         for step, made in list(single_steps(before, statement)):
             check_definitions(before, made)
             for name in before.views.changed_keys(made.views):

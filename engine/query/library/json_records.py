@@ -30,5 +30,8 @@ def _typed(text: str, t: SqlType) -> Any:
     if t.element is not None and text.startswith("["):
         nests = not t.element.is_json
         return t.coerce([_typed(e, t if nests and e.startswith("[") else t.element) for e in raw_elements(text)])
+    if t.is_composite and text.startswith("{"):
+        fields = dict(t.attributes or ())
+        return t.coerce(_record(text, list(fields), list(fields.values())))
     plain = raw_text(text)
     return None if plain is None else t.parse(text if t.is_json else plain)

@@ -188,6 +188,8 @@ def _typed(node: Any, t: Any) -> Any:
         return Jsonb.of_root(node) if t.name == "jsonb" else write(node)
     if t.is_array and isinstance(node, list):
         return t.coerce([_typed(n, t if isinstance(n, list) and not t.element.is_json else t.element) for n in node])
+    if t.is_composite and isinstance(node, dict):
+        return t.shape(*_record(node, t.shape.names, t.shape.types))
     return t.parse(node if isinstance(node, str) else write(node))
 
 

@@ -24,6 +24,12 @@ def has_no_nulls(record: Record | None) -> bool:
     return record is not None and all(value is not None for value in record.values)
 
 
+def with_field(shape: Shape, record: Record | None, at: int, value: Any) -> Record:
+    """A record with another value in one field. NULL counts as a record of NULLs."""
+    values = (None,) * len(shape.names) if record is None else record.values
+    return Record((*values[:at], value, *values[at + 1 :]), shape)
+
+
 def as_records(shape: Shape, rows: Iterable[tuple[Any, ...]]) -> Rows:
     """Rows of several columns as rows of one record."""
     return [(Record(row, shape),) for row in rows]

@@ -385,6 +385,8 @@ def assigned(context: StatementContext, node: syntax.Node | None, arg: Expr, tar
         else:
             arg = _read(context, node, arg, target)
     source = arg.known_type
+    if target.is_composite and source.name == "record" and not can_assign(source, target):
+        raise context.error(node, f"cannot cast type record to {target}", sqlstate.CANNOT_COERCE)
     if not can_assign(source, target):
         raise context.error(
             node,

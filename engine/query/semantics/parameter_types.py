@@ -80,7 +80,7 @@ def _fits(slot: Slot, value: Any) -> bool:
     t = slot.type
     if t is None:
         return own_type(value) is None
-    if slot.mode == ASSIGN or (t.element or t).is_json:
+    if slot.mode == ASSIGN or (t.element or t).is_json or (t.element or t).is_composite:
         return True
     if t.element is not None and isinstance(value, _SEQUENCES):
         return all(_fits(Slot(t.element), element) for element in _samples(value))

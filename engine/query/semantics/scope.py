@@ -42,6 +42,7 @@ class Source:
         joined: the columns, if it is the alias of a join. No plan node provides its `rel` then.
         origins: those of the columns, unless it is a stored table.
         system: set for a table that has the columns ``ctid``, ``xmin`` and ``xmax``.
+        row_type: the composite type of the rows of a view or a function.
     """
 
     alias: str
@@ -58,6 +59,7 @@ class Source:
     joined: Sequence[Visible] | None = None
     origins: Sequence[Origin | None] = ()
     system: SystemColumns | None = None
+    row_type: SqlType | None = None
 
     def __post_init__(self) -> None:
         if self.table is not None:

@@ -1,0 +1,198 @@
+"""Alters composite types, and keeps current the copies of a type that columns and other types hold.
+
+The values in a column are converted by position (`converts_to`), or by name for DROP ATTRIBUTE. Any other change of
+a stored type is refused.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.changes.alter_changes import drop_column
+from exdbsql.schema.changes.comment_moves import moved_comments
+from exdbsql.schema.changes.type_rules import check_composite, in_use, with_renamed_casts
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.row_types import find_type, relation_of, row_type_name
+from exdbsql.schema.model.table import Column, CommentKey
+from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.nested_types import (
+    converts_to,
+    is_user_defined,
+    parts_of,
+    user_types,
+    with_element,
+    with_parts,
+)
+from exdbsql.schema.types.sql_types import SqlType
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def change_attributes(dictionary: "Dictionary", old: SqlType, action: ddl.ChangeAttributes) -> "Dictionary":
+    """The dictionary after ADD, DROP, ALTER or RENAME ATTRIBUTE. `with_current_types` updates the type's users."""
+    made, comments = with_attributes(old, action), dictionary.comments
+    for verb, name, new, _ in action.changes:
+        key = CommentKey("COLUMN", old.name, name)
+        if (verb == "alter" or (verb == "drop" and not action.only_drops)) and name in dict(old.attributes or ()):
+            require_not_stored(dictionary, old.name)
+        if new is None:
+            comments = comments.without([key])
+        elif verb == "rename":
+            comments = moved_comments(dictionary, {key: replace(key, part=new.name)})
+    check_composite(made, dictionary)
+    if made == old and comments == dictionary.comments:
+        return dictionary
+    return dictionary.changed(types=dictionary.types.set(old.name, made), comments=comments)
+
+
+def with_attributes(old: SqlType, action: ddl.ChangeAttributes) -> Composite:
+    """The type itself after the action. Raises ProgrammingError: 42809, 42701, 42703."""
+    if not isinstance(old, Composite):
+        raise ProgrammingError(f'"{old.name}" is not a composite type', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    members = list(old.members)
+    for verb, name, new, if_exists in sorted(action.changes, key=lambda change: change.verb != "drop"):
+        names = [one.name for one in members]
+        if verb != "add" and name not in names:
+            if if_exists:
+                continue
+            message = f'column "{name}" of relation "{old.name}" does not exist'
+            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+        if new is not None and verb != "alter" and new.name in names:
+            message = f'column "{new.name}" of relation "{old.name}" already exists'
+            raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_COLUMN)
+        at = len(members) if verb == "add" else names.index(name)
+        members[at : at + 1] = [] if new is None else [members[at]._replace(name=new.name) if verb == "rename" else new]
+    return replace(old, members=tuple(members))
+
+
+def require_not_stored(dictionary: "Dictionary", name: str, *, nested: bool = False) -> None:
+    """No column holds values of the type (0A000). With `nested`, only the fields of composite values count."""
+    for table, column in _columns_with(dictionary, name):
+        if not nested or (column.type.element or column.type).is_composite:
+            raise _cannot_alter(dictionary, name, table, column)
+
+
+def _columns_with(dictionary: "Dictionary", name: str) -> Iterator[tuple[str, Column]]:
+    for table in sorted(dictionary.structure.keys(("type", name), "tables")):
+        for column in dictionary.tables[table].columns:
+            if any(relation_of(one.name) == name for one in user_types(column.domain or column.type)):
+                yield table, column
+
+
+def _cannot_alter(dictionary: "Dictionary", name: str, table: str, column: Column) -> NotSupportedError:
+    kind, used = ("type", "it") if name in dictionary.types else ("table", "its row type")
+    return NotSupportedError(f'cannot alter {kind} "{name}" because column "{table}.{column.name}" uses {used}')
+
+
+def with_current_types(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+    """`made`, in which all users of the types and row types that `statement` has changed follow that change."""
+    changed = [
+        name
+        for part in ("types", "tables")
+        for name in getattr(before, part).changed_keys(getattr(made, part))
+        if name in getattr(before, part) and before.dependents(("type", name))
+    ]
+    if not changed:
+        return made
+    version, renames = made.version, _renames(before, made, statement, changed)
+    for name in sorted(changed):
+        if name in renames and name not in before.types:
+            made = with_renamed_casts(made, name, renames[name])
+        elif name not in renames and find_type(made, name) is None:
+            made = _without_users(before, made, name, cascade=getattr(statement, "cascade", False))
+        if isinstance(statement, ddl.AlterTable) and name == statement.name and name not in renames:
+            _check_table_change(before, made, name)
+    return replace(_refreshed(before, made, sorted(changed), renames, drops_attributes(statement)), version=version)
+
+
+def drops_attributes(statement: ddl.DdlStatement) -> bool:
+    """Whether a statement is ALTER TYPE ... DROP ATTRIBUTE, with no other kind of action."""
+    action = statement.action if isinstance(statement, ddl.AlterType) else None
+    return isinstance(action, ddl.ChangeAttributes) and action.only_drops
+
+
+def _renames(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement, names: list[str]) -> dict[str, str]:
+    if isinstance(statement, ddl.AlterType) and isinstance(statement.action, ddl.RenameType):
+        return {statement.name: statement.action.name}
+    tables = {name: made.table_by_id(before.tables[name].id) for name in names if name in before.tables}
+    return {name: table.name for name, table in tables.items() if table is not None and table.name != name}
+
+
+def _check_table_change(before: "Dictionary", made: "Dictionary", name: str) -> None:
+    """As in PostgreSQL, an added column must be NULL in the stored rows of the type."""
+    old, new = before.tables[name], made.tables[name]
+    added = [column for column in new.columns if not old.has_column(column.name)]
+    is_renamed = len(old.columns) == len(new.columns)
+    if not is_renamed and (not added or any(one.default or one.generated or one.identity for one in added)):
+        require_not_stored(before, name)
+
+
+def _without_users(before: "Dictionary", made: "Dictionary", name: str, *, cascade: bool) -> "Dictionary":
+    """Drop the columns, fields and domains that have a dropped type."""
+
+    def has_it(declared: SqlType) -> bool:
+        element = declared.element or declared
+        return is_user_defined(element) and relation_of(element.name) == name
+
+    columns = [(table, one.name) for table, one in _columns_with(made, name) if has_it(one.domain or one.type)]
+    types = [made.types[key] for key in sorted(made.structure.keys(("type", name), "types"))]
+    types = [one for one in types if any(map(has_it, parts_of(one)))]
+    if not cascade and (columns or types):
+        lines = [f"column {column} of table {table}" for table, column in columns] + [f"type {t}" for t in types]
+        kind = "type" if name in before.types else "table"
+        raise in_use(f"{kind} {name}", [f"{line} depends on type {name}" for line in lines])
+    for table, column in columns:
+        made = drop_column(made, table, column)
+    for one in types:
+        if isinstance(one, Composite):
+            kept = tuple(member for member in one.members if not has_it(member.declared))
+            made = made.changed(types=made.types.set(one.name, replace(one, members=kept)))
+        else:
+            made = made.changed(types=made.types.without([one.name]))
+            made = _without_users(before, made, one.name, cascade=True)
+    return made
+
+
+def _refreshed(
+    before: "Dictionary", made: "Dictionary", names: list[str], renames: Mapping[str, str], drops: bool
+) -> "Dictionary":
+    """`made`, with the copies of types in the users of `names` replaced by the current definitions."""
+    known: dict[str, SqlType | None] = {}
+
+    def current(t: SqlType) -> SqlType:
+        if not is_user_defined(t):
+            return t
+        name = renames.get(relation_of(t.name), relation_of(t.name))
+        if name not in known:
+            known[name] = None
+            known[name] = with_parts(find_type(made, row_type_name(name)) or t, current)
+        if (found := known[name]) is None:
+            message = f"composite type {bare_name(name)} cannot be made a member of itself"
+            raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
+        return found
+
+    def followed(table: str, one: Column) -> Column:
+        declared = one.domain or one.type
+        base, domain = base_and_domain(with_element(declared, current))
+        if not (drops or converts_to(one.type, base)):
+            used = next(name for name in names if any(relation_of(t.name) == name for t in user_types(declared)))
+            raise _cannot_alter(before, used, table, one)
+        check_composite(base.element or base)
+        return replace(one, type=base, domain=domain)
+
+    terms = [("type", name) for name in (*names, *renames.values())]
+    types, tables = {}, {}
+    for part, key in sorted({entry for term in terms for entry in made.structure.entries.get(term, ())}):
+        if part == "types":
+            types[key] = current(made.types[key])
+            check_composite(types[key])
+        elif part == "tables":
+            table = made.tables[key]
+            if (columns := tuple(followed(key, one) for one in table.columns)) != table.columns:
+                tables[key] = replace(table, columns=columns)
+    return made.changed(types=made.types.updated(types), tables=made.tables.updated(tables))

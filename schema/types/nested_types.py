@@ -1,0 +1,113 @@
+"""Functions over types that contain other types: arrays, domains and composite types.
+
+A type holds its parts by value, so it can be encoded and decoded without a dictionary.
+"""
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
+from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
+from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
+from exdbsql.schema.types.type_names import parse_type
+
+
+def is_user_defined(t: SqlType) -> bool:
+    """Whether a type is an enum, a domain or a composite type."""
+    return t.is_enum or isinstance(t, (Domain, Composite))
+
+
+def parts_of(t: SqlType) -> list[SqlType]:
+    """The declared types of a type's fields or of its base. An array is replaced by its element."""
+    found = (
+        [one.declared for one in t.members] if isinstance(t, Composite) else [t.base] if isinstance(t, Domain) else []
+    )
+    return [one.element or one for one in found]
+
+
+def user_types(t: SqlType) -> Iterator[SqlType]:
+    """The user-defined types in `t` at any depth, beginning with `t` or its element."""
+    seen, todo = set(), [t.element or t]
+    for one in todo:
+        if is_user_defined(one) and one.name not in seen:
+            seen.add(one.name)
+            todo += parts_of(one)
+            yield one
+
+
+def with_parts(t: SqlType, change: Callable[[SqlType], SqlType]) -> SqlType:
+    """A composite type or a domain whose `parts_of` are changed."""
+    if isinstance(t, Domain):
+        return replace(t, base=with_element(t.base, change))
+    if isinstance(t, Composite):
+        members = (attribute(one.name, with_element(one.declared, change), one.collation) for one in t.members)
+        return composite_type(t.name, members, t.source)
+    return t
+
+
+def with_element(t: SqlType, change: Callable[[SqlType], SqlType]) -> SqlType:
+    """The changed type, or an array of the changed element."""
+    return change(t) if t.element is None else array_of(change(t.element))
+
+
+def attribute(name: str, declared: SqlType, collation: str | None = None) -> Attribute:
+    """A field of a declared type, which may be a domain."""
+    return Attribute(name, *base_and_domain(declared), collation)
+
+
+def has_field_domains(t: SqlType) -> bool:
+    """Whether a field at any depth has a domain."""
+    if (t.element or t).attributes is None:
+        return False
+    return any(isinstance(one, Composite) and any(m.domain for m in one.members) for one in user_types(t))
+
+
+def converts_to(old: SqlType, new: SqlType) -> bool:
+    """Whether every value of `old` is one of `new`, with NULL in added fields. Names may differ."""
+    if old == new:
+        return True
+    if isinstance(old, Domain) and isinstance(new, Domain):
+        rules = ({one.not_null, False, *(check.expression for check in one.checks)} for one in (new, old))
+        return set.issubset(*rules) and converts_to(old.base, new.base)
+    if isinstance(old, Composite) and isinstance(new, Composite):
+        added = new.members[len(old.members) :]
+        return (
+            len(old.members) <= len(new.members)
+            and all(converts_to(a.declared, b.declared) for a, b in zip(old.members, new.members, strict=False))
+            and not any(one.domain and (one.domain.not_null or one.domain.checks) for one in added)
+        )
+    if old.element is not None and new.element is not None:
+        return converts_to(old.element, new.element)
+    return old.labels is not None and new.labels is not None and set(old.labels) <= set(new.labels)
+
+
+def structure_to_wire(t: SqlType) -> Any:
+    """A type with all its parts, as plain lists. A built-in type is its text."""
+    if not is_user_defined(t.element or t):
+        return str(t)
+    if t.element is not None:
+        return ["array", structure_to_wire(t.element)]
+    if isinstance(t, Domain):
+        return ["domain", t.name, structure_to_wire(t.base), t.not_null, t.default, list(map(list, t.checks))]
+    if isinstance(t, Composite):
+        return [t.source, t.name, [[one.name, structure_to_wire(one.declared), one.collation] for one in t.members]]
+    return ["enum", t.name, list(t.labels or ())]
+
+
+def structure_from_wire(packed: Any) -> SqlType:
+    """The inverse of `structure_to_wire`. Malformed data raises TypeError, ValueError or a database error."""
+    match packed:
+        case str():
+            return parse_type(packed)
+        case ["array", element]:
+            return array_of(structure_from_wire(element))
+        case ["domain", str(name), base, bool(not_null), str() | None as default, checks]:
+            listed = tuple(DomainCheck(str(called), str(text), bool(is_valid)) for called, text, is_valid in checks)
+            return Domain(name, base=structure_from_wire(base), not_null=not_null, default=default, checks=listed)
+        case ["type" | "table" | "view" as source, str(name), members]:
+            made = (attribute(str(called), structure_from_wire(kind), collation) for called, kind, collation in members)
+            return composite_type(name, made, source)
+        case ["enum", str(name), labels]:
+            return enum_type(name, map(str, labels))
+    raise ValueError("malformed type")
