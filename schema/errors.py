@@ -73,7 +73,19 @@ class Error(Exception):
         position: offset in characters, from 0, into the text of the statement, or None.
         statement: the text that `position` points into, or None.
         file: the file that the text came from, or None.
+        schema, table, column, constraint, datatype: the objects that the error is about, or None.
+        internal_query, internal_position: like `statement` and `position`, for a statement of a routine.
+        is_raised: whether a routine has raised it with RAISE. Its SQLSTATE then says nothing about the session.
     """
+
+    schema: str | None = None
+    table: str | None = None
+    column: str | None = None
+    constraint: str | None = None
+    datatype: str | None = None
+    internal_query: str | None = None
+    internal_position: int | None = None
+    is_raised = False
 
     default_sqlstate: ClassVar[str] = states.INTERNAL_ERROR
     code: ClassVar[int] = 0
@@ -145,10 +157,6 @@ class IntegrityError(DatabaseError):
     """A constraint was violated. The error names the constraint and the key."""
 
     default_sqlstate = "23000"
-    column: str | None = None
-    """The column of a not-null violation. A remote connection does not receive it."""
-    schema: str | None = None
-    """The schema of `table`. A remote connection does not receive it."""
     _subject: tuple[str, object] | None = None
     """For lock waits: the value of `constraint`, and whether it is "taken", "missing" or "referenced"."""
 
@@ -302,3 +310,21 @@ class DdlNotSupportedError(ClusterError):
 
     code = 911
     default_sqlstate = states.FEATURE_NOT_SUPPORTED
+
+
+_RAISED_CLASSES: Final[dict[str, type[DatabaseError]]] = {
+    "0A": NotSupportedError,
+    "22": DataError,
+    "23": IntegrityError,
+    "XX": InternalError,
+    **dict.fromkeys(("20", "21", "26", "34", "3D", "3F", "42", "44", "P0"), ProgrammingError),
+    **dict.fromkeys(("08", "25", "28", "2D", "40", "53", "54", "55", "57", "58"), OperationalError),
+}
+
+
+def raised_error(message: str, sqlstate: str, detail: str | None = None, hint: str | None = None) -> Error:
+    """The error of RAISE. It has a class of PEP 249, and none of those that make a node retry or a driver reconnect."""
+    error = _RAISED_CLASSES.get(sqlstate[:2], DatabaseError)(message, sqlstate=sqlstate, detail=detail, hint=hint)
+    error.is_raised = True
+    error.retryable = sqlstate in (states.SERIALIZATION_FAILURE, states.DEADLOCK_DETECTED)
+    return error

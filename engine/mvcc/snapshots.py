@@ -29,12 +29,16 @@ class Keeper(Protocol):
 
 
 class SnapshotRegistry:
-    """The open snapshots: `holders` maps each to its floor. `holders[x] = floor` registers, `del` ends."""
+    """The open snapshots: `holders` maps each to its floor. `holders[x] = floor` registers, `del` ends.
 
-    __slots__ = ("_kept", "holders")
+    The holders in `moving` may read any version from their floor on.
+    """
+
+    __slots__ = ("_kept", "holders", "moving")
 
     def __init__(self) -> None:
         self.holders: dict[SnapshotHolder, int] = {}
+        self.moving: set[SnapshotHolder] = set()
         self._kept: dict[tuple[ref[Keeper], int], None] = {}
 
     def __len__(self) -> int:
@@ -66,8 +70,8 @@ class SnapshotRegistry:
         return None
 
     def all_open(self) -> list[int] | None:
-        """Every open snapshot, ascending; None if one is just being opened and its version is not known."""
+        """Every open snapshot, ascending; None if the version of one is not known."""
         snapshots = [holder.snapshot for holder in list(self.holders)]
-        if snapshots and min(snapshots) < 0:
+        if self.moving or (snapshots and min(snapshots) < 0):
             return None
         return sorted(snapshots + self._kept_versions() if self._kept else snapshots)

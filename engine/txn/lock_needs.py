@@ -37,6 +37,18 @@ Needs = dict[tuple[Space, int], dict[Key, None]]
 """Keys in order, by space and mode."""
 
 
+class Rerun(BaseException):
+    """Leaves the routines of a statement that must run again, past their exception handlers.
+
+    Attributes:
+        stale: what has changed since the snapshot.
+        needs: those of the statement, or None for the outermost one.
+    """
+
+    def __init__(self, stale: Error, needs: "LockNeeds | None" = None) -> None:
+        self.stale, self.needs = stale, needs
+
+
 def rows_of(store: TableStore) -> Space:
     """The lock space of a table's rows."""
     return ("row", store.definition.id)
@@ -62,7 +74,15 @@ class LockNeeds:
         selected: the rows of locking clauses.
         has_claims: whether NOWAIT or SKIP LOCKED has already taken some of the locks.
         skipped: set if SKIP LOCKED omitted a row only because it has changed since the snapshot.
+        length: the length of the undo log up to which written rows have been added.
+        earlier: the position of the locks of earlier attempts, until they are released.
+        attempt: the number of the attempt.
+        has_routines: whether the statement has called a routine.
     """
+
+    length = attempt = 0
+    earlier: int | None = None
+    has_routines = False
 
     def __init__(self, transaction: "Transaction") -> None:
         self.keys: Needs = {}
@@ -78,6 +98,10 @@ class LockNeeds:
         """Add row locks."""
         if self._transaction.is_shared(store):
             self.keys.setdefault((rows_of(store), mode), {}).update(dict.fromkeys(keys))
+
+    def forget(self) -> None:
+        """Drop the locks that have been taken and verified."""
+        self.keys, self._removed = {}, []
 
     def add_short(self, needs: Iterable[Need]) -> None:
         """Add the locks of a short form."""

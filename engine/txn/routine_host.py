@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.errors import Error
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.triggers import Event, Trigger
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -37,6 +39,8 @@ class TriggerCall(NamedTuple):
     event: Event
     row_type: SqlType
 
+
+Columns = tuple[tuple[str, SqlType], ...]
 
 RoutineFunction = Callable[..., Any]
 """``f(txn, *inputs)`` returns a stored value, which is a `Record` for several outputs, or a list of them for a set."""
@@ -77,11 +81,13 @@ class NestedStatement(Protocol):
         uses: the variables whose values `run` takes, in this order.
         columns: the names and types of the latest result, or None if the statement returns no rows.
         tag: the command, such as SELECT or CREATE TABLE.
+        called: the procedure of a CALL, whose result is one row of its output arguments, or 0.
     """
 
     uses: tuple[Variable, ...]
-    columns: tuple[tuple[str, SqlType], ...] | None
+    columns: Columns | None
     tag: str
+    called: Routine | None
 
     def run(self, txn: "Transaction", values: tuple[Any, ...]) -> list[Row] | int:
         """Return the rows, or else the number of changed rows."""
@@ -99,8 +105,59 @@ class RoutineHost(Protocol):
         """The compiled function of a trigger, as in `function`."""
         ...
 
-    def prepare(self, sql: str, variables: Variables, *, read_only: bool = False) -> NestedStatement:
-        """Plan a query or change, or parse a utility statement. `read_only` applies to routines that are not volatile."""
+    def call(self, txn: "Transaction", call: RoutineCall, inputs: Sequence[Any]) -> Any:
+        """Run the procedure of a CALL."""
+        ...
+
+    def do(self, txn: "Transaction", body: str) -> None:
+        """Run the block of a DO."""
+        ...
+
+    def names(self) -> Names:
+        """The session's definitions and search path."""
+        ...
+
+    def transaction(self, txn: "Transaction") -> "Transaction":
+        """The transaction in which a routine goes on after a CALL or DO, which may have ended `txn`."""
+        ...
+
+    def prepare(
+        self,
+        sql: str,
+        variables: Variables,
+        *,
+        read_only: bool = False,
+        results: Sequence[SqlType] = (),
+        is_dynamic: bool = False,
+    ) -> NestedStatement:
+        """Plan a query or change, or parse a utility statement.
+
+        `read_only` applies to routines that are not volatile. `results` are the types for a query's untyped literals.
+        `is_dynamic` marks a statement of EXECUTE.
+        """
+        ...
+
+    def caught(self, problem: BaseException) -> Error | None:
+        """The error that an exception handler may see, or None if the exception must pass."""
+        ...
+
+    def open_cursor(
+        self,
+        txn: "Transaction",
+        name: str | None,
+        statement: NestedStatement,
+        values: tuple[Any, ...],
+        scroll: bool | None,
+    ) -> str:
+        """Open a cursor of the session, and return its name."""
+        ...
+
+    def fetch(self, txn: "Transaction", name: str, direction: str, count: int | None) -> tuple[Columns, list[Row]]:
+        """Move a cursor "forward", "backward", "absolute" or "relative". A count of None means ALL."""
+        ...
+
+    def close_cursor(self, name: str) -> None:
+        """Close a cursor of the session."""
         ...
 
     def notice(self, notice: Notice) -> None:

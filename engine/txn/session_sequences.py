@@ -23,6 +23,7 @@ from exdbsql.schema.sqlstate import (
 )
 
 if TYPE_CHECKING:
+    from exdbsql.engine.txn.routine_host import RoutineHost
     from exdbsql.engine.txn.row_locker import RowLocker
     from exdbsql.engine.txn.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
@@ -78,6 +79,7 @@ class SessionValues:
         last: the id of the sequence used last.
         last_copy: the result of `copy`. Whatever changes the state sets it to None.
         locker: the session's row locks, if any.
+        host: runs the session's routines. It is None without a session.
         former: by sequence, earlier values that a re-executed statement has yet to reuse.
         settings: the session's settings, if any. A re-executed statement sees the original ones.
         statement: by sequence, the current statement's values if it may be re-executed; otherwise None.
@@ -87,6 +89,7 @@ class SessionValues:
         "by_id",
         "current_user",
         "former",
+        "host",
         "is_replica",
         "last",
         "last_copy",
@@ -104,6 +107,7 @@ class SessionValues:
         self.is_replica = False
         self.last: int | None = None
         self.locker: RowLocker | None = None
+        self.host: RoutineHost | None = None
         self.settings: SessionSettings | None = None
         self.statement: dict[int, list[Any]] | None = None
         self.last_copy: SessionValues | None = None
@@ -135,7 +139,7 @@ class SessionValues:
         given = SessionValues()
         given.by_id.update(self.by_id)
         given.last, given.path = self.last, self.path
-        given.locker, given.is_replica = self.locker, self.is_replica
+        given.locker, given.host, given.is_replica = self.locker, self.host, self.is_replica
         given.current_user, given.session_user = self.current_user, self.session_user
         given.settings = None if self.settings is None else self.settings.copy()
         given.former = {one: iter(values) for one, values in statement.items()}
@@ -147,6 +151,7 @@ class SessionValues:
         given.path, given.locker, given.settings = self.path, self.locker, self.settings
         given.current_user, given.session_user = self.current_user, self.session_user
         given.is_replica = self.is_replica
+        given.host = self.host
         given.former, given.statement = {sequence_id: placeholders}, {}
         return given
 

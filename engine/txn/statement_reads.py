@@ -32,8 +32,12 @@ class StatementReads:
         undo = self._transaction._undo
         if self._copy is None and len(undo) > self._start:
             self._copy = reader_of(self._transaction, self._tables)
-            for overlay, keys, previous in reversed(undo[self._start :]):
-                if (own := self._copy.by_table.get(overlay.store)) is not None:
+            entries = undo[self._start :]
+            while entries:
+                overlay, keys, previous = entries.pop()
+                if type(previous) is list:  # the undo log of a routine
+                    entries += previous
+                elif (own := self._copy.by_table.get(overlay.store)) is not None:
                     for key in keys:
                         own.take_back(key, previous)
         return self._copy or self._transaction

@@ -4,6 +4,10 @@ Writes go into per-table overlays. An undo log records the previous contents, an
 Generated code checks each row as it is written (:mod:`exdbsql.engine.txn.table_code`). What it cannot prove is checked
 by `end_statement`, so ``UPDATE t SET k = k + 1`` may create transient duplicates. A failed check undoes only the statement.
 
+A routine runs its statements while the calling statement is *suspended*. They get an undo log of their own, which then
+becomes one entry without keys in the caller's. The caller thus checks and locks only its own rows, and undoes all.
+Under READ COMMITTED they may take later snapshots. The caller returns to its own, and `catch_up` follows when it ends.
+
 One thread at a time may use a transaction; any number of transactions may run on any number of threads.
 """
 
@@ -56,6 +60,11 @@ class Savepoint(NamedTuple):
     catalog: PrivateCatalog | None = None
     temporary: PrivateCatalog | None = None
     emptied: frozenset[TableStore] = frozenset()
+    deferred_events: Any = None
+
+
+Suspension = tuple[Any, ...]
+"""The enclosing suspension, followed by the state of a statement that has called a routine."""
 
 
 class Transaction(Reads):
@@ -89,6 +98,11 @@ class Transaction(Reads):
         shares_snapshot: whether it has exported or imported a snapshot.
         has_one_snapshot: whether `refresh` has never moved the snapshot.
         has_savepoints: whether completed statements may be undone. Otherwise a fast path need not log its write.
+        suspension: that of the innermost statement whose routine is running statements, or None.
+        later: the snapshot and position that the routines of the running statement have reached, or None.
+        deferred_events: the events of deferred triggers, or None.
+        trigger_depth: the number of triggers that are running.
+        changing: the tables whose triggers are firing.
     """
 
     # Most transactions never change these attributes, so creating one does not assign them.
@@ -108,7 +122,12 @@ class Transaction(Reads):
     waivers: list[Waiver] | None = None
     _moves: list[Move] | None = None
     placed_moves: tuple[list[Move], ...] = ()
-    _statement_start = 0
+    suspension: Suspension | None = None
+    later: tuple[int, int] | None = None
+    deferred_events: Any = None
+    trigger_depth = 0
+    changing: tuple[str, ...] = ()
+    _statement_start = _valid_length = 0
     _checks_wanted = False
 
     def __init__(
@@ -386,18 +405,87 @@ class Transaction(Reads):
         """The keys written since the undo log had this length, in order, by table."""
         written: dict[TableStore, dict[Key, None]] = {}
         for overlay, keys, _ in self._undo[length:]:
-            written.setdefault(overlay.store, {}).update(dict.fromkeys(keys))
+            if keys:
+                written.setdefault(overlay.store, {}).update(dict.fromkeys(keys))
         return written
+
+    @property
+    def undo_length(self) -> int:
+        """The argument for `written_since`."""
+        return len(self._undo)
+
+    def suspend(self) -> None:
+        """Set the running statement aside, so that others can run. Errors are those of `catch_up`."""
+        if self.later is not None:
+            self._check_earlier_writes()
+        self.suspension = (
+            self.suspension,
+            self._undo,
+            self._statement_start,
+            self._checks_wanted,
+            self._moves,
+            self.placed_moves,
+            self.needs,
+            self.snapshot,
+            self.position,
+            self.has_savepoints,
+            self.waivers,
+        )
+        self._undo, self._moves, self.placed_moves, self.needs = [], None, (), None
+        self.has_savepoints, self.waivers = True, None
+        self._statement_start = self._valid_length = 0
+        self._checks_wanted = False
+
+    def resume(self, suspension: Suspension | None) -> None:
+        """Go on with the statement that was running when `suspension` had this value."""
+        while (state := self.suspension) is not suspension and state is not None:
+            # A cancellation arrives only at calls and loops, so it cannot separate these assignments.
+            nested, waivers = self._undo, self.waivers
+            self.suspension, self._undo, self._statement_start, self._checks_wanted = state[:4]
+            self._moves, self.placed_moves, self.needs, snapshot, position, self.has_savepoints, self.waivers = state[
+                4:
+            ]
+            if nested:
+                self._undo += ((nested[0][0], (), nested),)
+            if snapshot != self.snapshot:
+                self.later = self.later or (self.snapshot, self.position)
+                self.snapshot, self.position = snapshot, position
+            self._valid_length = length = len(self._undo)
+            if waivers:
+                self.waivers = self.waivers or []
+                self.waivers += [(length, *waiver[1:]) for waiver in waivers]
+
+    def catch_up(self) -> None:
+        """Move to the snapshot `later`.
+
+        Raises:
+            ConflictError: a row that was written on the earlier snapshot has changed.
+        """
+        if self.later is not None:
+            self._check_earlier_writes()
+            self.snapshot, self.position = self.later
+            self.later = None
+            if self.suspension is None:
+                self._database.snapshots.moving.discard(self)
+
+    def _check_earlier_writes(self) -> None:
+        for overlay, keys, _ in self._undo[self._valid_length :]:
+            if overlay.store.changed_at > self.snapshot:
+                for key in keys:
+                    if overlay.store.changed_since(key, self.snapshot):
+                        raise constraints.write_conflict(overlay.store, key, None)
 
     def savepoint(self) -> Savepoint:
         """A mark that `rollback_to` can go back to; take it between statements."""
         self.has_savepoints = True
-        return Savepoint(len(self._undo), self.deferral, self.catalog, self.temporary, self.emptied)
+        return Savepoint(
+            len(self._undo), self.deferral, self.catalog, self.temporary, self.emptied, self.deferred_events
+        )
 
     def rollback_to(self, mark: Savepoint) -> None:
         """Undo everything written since `mark`; the mark stays valid."""
         self._undo_to(mark.length)
-        self.deferral = mark.deferral
+        self.deferral, self.deferred_events = mark.deferral, mark.deferred_events
         if self.catalog is not mark.catalog:
             self.discard_writes_outside(mark.catalog)
         self.catalog, self.emptied = mark.catalog, mark.emptied
@@ -420,11 +508,14 @@ class Transaction(Reads):
         undo = self._undo
         while len(undo) > length:
             overlay, keys, previous = undo.pop()
+            if type(previous) is list:
+                undo += previous
             for key in list(keys):
                 overlay.take_back(key, previous)
         while self.waivers and self.waivers[-1][0] > length:
             self.waivers.pop()
         self._statement_start = min(self._statement_start, length)
+        self._valid_length = min(self._valid_length, length)
 
     @property
     def counts_memory(self) -> bool:
@@ -616,6 +707,8 @@ class Transaction(Reads):
                 value of it taken, or its table altered.
         """
         database = self._database
+        if self.later is not None:
+            self.catch_up()
         if database.head[0] == self.snapshot:
             return
         if not (self.has_writes or self.emptied):
@@ -644,8 +737,14 @@ class Transaction(Reads):
         holders = self._database.snapshots.holders
         if self.has_one_snapshot:
             self.has_one_snapshot, self.first_snapshot = False, self.snapshot
-        del holders[self]
-        self.open_snapshot()
+        if self.suspension is None:
+            del holders[self]
+            self.open_snapshot()
+            return
+        self._database.snapshots.moving.add(self)  # it keeps its floor, for the suspended statements
+        self.snapshot, self.position = self._database.head
+        if self._database.in_force is None:
+            self.began_during_ddl, self.is_plain = True, False
 
     def open_snapshot(self) -> None:
         """Register the snapshot, then read the version. :mod:`exdbsql.engine.mvcc.snapshots` explains the order.
@@ -687,6 +786,8 @@ class Transaction(Reads):
             self.is_open = False
             database = self._database
             database.snapshots.holders.pop(self, None)
+            if not self.has_one_snapshot:
+                database.snapshots.moving.discard(self)
             if database.unpruned:
                 database.prune()
 

@@ -30,6 +30,7 @@ other statements go to the SQL parser. Two-phase commit is rejected as unsupport
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Any
 
 from exdbsql.commands.cluster_statements import AlterCluster, read_alter_cluster
 from exdbsql.commands.copy.statement import Copy, read_copy
@@ -174,6 +175,7 @@ class CreateTableAs:
         with_data: whether its rows are stored.
         parts: the name as it was written.
         parameters: the values of the query's placeholders in one execution.
+        planned: in a routine, the plan of the query. `parameters` are then the values of its variables.
     """
 
     kind: str
@@ -185,6 +187,7 @@ class CreateTableAs:
     on_commit: OnCommit | None
     parts: tuple[str, ...]
     parameters: Parameters = field(default=None, repr=False)
+    planned: Any = field(default=None, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -65,7 +65,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
 
 def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[PlannedStatement, tuple[Any, ...]]:
     """The plan for the types of the parameters, and its values."""
-    query = session.plan(statement.query, statement.parameters)
+    query = statement.planned or session.plan(statement.query, statement.parameters)
     try:
         return query, query.bind(statement.parameters)
     except NeedsTypedPlan:

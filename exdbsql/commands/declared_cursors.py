@@ -161,13 +161,14 @@ def _direction(reader: TokenReader) -> tuple[str, int]:
     if kind := reader.accept_one_of("forward", "backward"):
         if reader.accept("all"):
             return kind.value, ALL
-        return _turned(kind.value, reader.integer("a number")) if reader.next_is_number() else (kind.value, 1)
+        return turned(kind.value, reader.integer("a number")) if reader.next_is_number() else (kind.value, 1)
     if reader.next_is_number():
-        return _turned("forward", reader.integer("a number"))
+        return turned("forward", reader.integer("a number"))
     return "forward", 1
 
 
-def _turned(how: str, count: int) -> tuple[str, int]:
+def turned(how: str, count: int) -> tuple[str, int]:
+    """The direction and count of FORWARD or BACKWARD, with a count that is not negative."""
     if count >= 0:
         return how, count
     return ("backward" if how == "forward" else "forward"), -count

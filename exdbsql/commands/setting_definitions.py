@@ -173,6 +173,9 @@ _RESTRICTED: Final = {
 }
 _WITHOUT_EFFECT: Final = {
     "check_function_bodies": boolean("on"),
+    "plpgsql.check_asserts": boolean("on"),
+    "plpgsql.print_strict_params": boolean("off"),
+    "plpgsql.variable_conflict": privileged(enum("error", "error", "use_variable", "use_column")),
     "default_text_search_config": text("pg_catalog.simple"),
     "default_transaction_deferrable": boolean("off"),
     "escape_string_warning": boolean("on"),

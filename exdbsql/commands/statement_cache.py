@@ -17,6 +17,7 @@ from exdbsql.commands.binding import fast_binder
 from exdbsql.commands.cache_budget import CacheBudget
 from exdbsql.commands.control import Control, parse_control
 from exdbsql.commands.executemany import run_inserts
+from exdbsql.commands.procedures import plan_do, with_procedure
 from exdbsql.commands.roles import AccessText
 from exdbsql.commands.select_into import read_select_into
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
@@ -90,7 +91,9 @@ class PlannedStatement:
         usage: its statistics. The texts that differ only in literals pass them on through `shared_usage`.
         shape: kind and columns.
         gives_rows: whether `run` gives rows rather than a count.
-        writes: whether it changes rows.
+        writes: whether it may change rows, if only through routines.
+        changes_rows: whether it changes or locks rows itself.
+        locks_rows: whether it runs first and locks afterwards. CALL and DO leave that to their statements.
         tables: names of the tables that it touches.
         uses_replicated: whether it touches a replicated table.
         writes_replicated: whether it changes one.
@@ -107,10 +110,12 @@ class PlannedStatement:
         "_typed",
         "bind",
         "by_operands",
+        "changes_rows",
         "converters",
         "dictionary",
         "gives_rows",
         "literals",
+        "locks_rows",
         "may_run_singly",
         "read",
         "run",
@@ -129,7 +134,7 @@ class PlannedStatement:
     )
 
     def __init__(self, bound: Bound, *, typed: bool = False) -> None:
-        statement = bound.statement
+        statement = with_procedure(bound).statement
         dictionary = bound.dictionary
         columns = statement.columns
         self.statement = statement
@@ -159,6 +164,8 @@ class PlannedStatement:
         self.tables = frozenset(statement.tables)
         self.uses_replicated = TableKind.REPLICATED in statement.kinds
         written = statement.written_table
+        self.changes_rows = written is not None
+        self.locks_rows = statement.writes and statement.kind not in ("call", "do")
         self.may_run_singly = written is not None and all(
             key.parent != written for key in dictionary.tables[written].foreign_keys
         )
@@ -387,10 +394,13 @@ class StatementCache:
             if not isinstance(control, AccessText):  # which may contain a password
                 self._keep(self._controls, sql, control)
             return control
-        if is_ddl(first_keywords(sql)):
+        words = first_keywords(sql)
+        if is_ddl(words):
             return _read_ddl(sql, self._catalog.dictionary, self.path)
         if self._catalog.dictionary is not self._dictionary:
             self.forget()
+        if words[:1] == ("DO",):
+            return PlannedStatement(plan_do(self._planner, sql))
         parameters = adapt(parameters)  # an array has no truth value
         if parameters and sql in self._only_typed:
             return self._typed_plan(sql, self._only_typed[sql], parameters)
@@ -408,6 +418,11 @@ class StatementCache:
         if keep:
             self._keep(self.planned, sql, planned, len(planned.literals))
         return planned
+
+    @property
+    def planner(self) -> Planner:
+        """Plans the statements of routines, which keep their plans themselves."""
+        return self._planner
 
     def _keep(self, cache: dict[str, Any], sql: str, entry: object, literals: int = 0) -> None:
         self._budget.add_text(_ENTRY_BYTES + 2 * getsizeof(sql) + _LITERAL_BYTES * literals)
@@ -471,7 +486,7 @@ class StatementCache:
 
     def _of(self, bound: Bound) -> PlannedStatement:
         base = self._bases.get(id(bound.statement))
-        if base is None or base.statement is not bound.statement or base.dictionary is not bound.dictionary:
+        if base is None or base._bound.statement is not bound.statement or base.dictionary is not bound.dictionary:
             planned = PlannedStatement(bound)
             _remember(self._bases, id(bound.statement), planned)
             return planned

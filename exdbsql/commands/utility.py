@@ -259,7 +259,7 @@ def _create_table_as(session: CommandSession, database: CommandDatabase, stateme
             transaction.rollback_to(mark)
             raise
 
-    query = session.plan(statement.query, statement.parameters)
+    query = statement.planned or session.plan(statement.query, statement.parameters)
     if query.shape.kind != "SELECT":
         raise ProgrammingError("expected a query", sqlstate=states.SYNTAX_ERROR)
     session.perform(make, replicated=query.uses_replicated or not is_temporary)

@@ -204,6 +204,8 @@ class Committer:
         """Every transaction of a session commits through this method. If it raises, the caller must roll back."""
         locks = self._locks
         try:
+            if transaction.later is not None:
+                transaction.catch_up()
             if locks.guarded and (
                 not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
             ):

@@ -14,6 +14,7 @@ from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.statement_cache import DefinitionsChanged
 from exdbsql.common.cancellation import BUSY, Cancellation, StatementCancelled
 from exdbsql.common.forking import hint_after_fork
+from exdbsql.common.result import Answer
 from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.decimal_context import SessionContext
@@ -32,6 +33,7 @@ class ConcurrencyGuard:
         in_own_context: calls a function with exact numerics and the DateStyle.
         redact: removes from an error what the session may not read.
         date_style: the DateStyle setting that applies during an operation.
+        reentered_by: the thread whose routine is running a utility statement, or 0.
 
     Args:
         block: the transaction block, which fails if an operation fails.
@@ -41,6 +43,7 @@ class ConcurrencyGuard:
     def __init__(self, block: TransactionBlock, running: Cancellation, *, in_cluster: bool) -> None:
         self.date_style = DEFAULT
         self.running = running
+        self.reentered_by = 0
         self._block = block
         self.in_own_context: Callable[..., Any] = with_exact_numerics(Context()).run
         self.redact: Callable[[Error], None] = lambda error: None
@@ -57,6 +60,11 @@ class ConcurrencyGuard:
         """
         running = self.running
         if running.thread or callbacks.inside:
+            if self.is_reentered:  # the outer statement deals with errors
+                try:
+                    return work(first, second)
+                finally:
+                    running.shield()
             self.check_may_start()
         running.thread = BUSY
         try:
@@ -74,6 +82,22 @@ class ConcurrencyGuard:
             raise
         finally:
             running.thread = running.at_rest
+
+    def reentered(self, work: Callable[[], Answer]) -> Answer:
+        """Run a utility statement of a routine. As at the top level, it says itself where it can be cancelled."""
+        running = self.running
+        thread, outer = running.thread, self.reentered_by
+        try:
+            running.shield()
+            self.reentered_by = get_ident()
+            return work()
+        finally:
+            self.reentered_by, running.thread = outer, thread
+
+    @property
+    def is_reentered(self) -> bool:
+        """Whether the caller is a utility statement of a routine, which may start operations within the outer one."""
+        return self.running.thread == BUSY and self.reentered_by == get_ident()
 
     def in_callers_context(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """Call `work` in a copy of the caller's context variables; see :mod:`exdbsql.schema.base.decimal_context`."""

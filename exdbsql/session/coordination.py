@@ -11,6 +11,7 @@ import logging
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Mapping
 from contextlib import suppress
+from functools import partial
 from time import monotonic
 from typing import Any, Final
 
@@ -72,6 +73,7 @@ class SessionCoordination(SessionLocks):
         super().__init__(database.locks, database.engine, running, SessionNotifications(database.broker))
         self.advisory: Counter[tuple[Hashable, int]] = Counter()
         self.database = database
+        self._owed: Counter[tuple[Hashable, int]] = Counter()
         self.defining: Transaction | None = None
         self.end_session: Callable[[Error], None] = lambda error: None
         self._watch: AdvisoryWatch | None = None
@@ -110,16 +112,17 @@ class SessionCoordination(SessionLocks):
             values.statement.setdefault(_CALLS, []).append(((method, arguments), result))
         if thread > 0:
             running.thread = thread
-        self._check_cancelled()
+        self.check_cancelled()
         return result
 
     def run_ddl(self, transaction: Transaction, work: Callable[[], object], command: str = "") -> None:
         """Run the row work of a transaction's DDL. It obeys cancellation and `statement_timeout`, but not `work_mem`."""
+        outer = self.defining, self._running.limits_memory, self._running.command
         self.defining, self._running.limits_memory, self._running.command = transaction, False, command
         try:
             self._running.run(work)
         finally:
-            self.defining, self._running.limits_memory, self._running.command = None, True, ""
+            self.defining, self._running.limits_memory, self._running.command = outer
 
     def reset(self) -> None:
         """DISCARD ALL."""
@@ -257,6 +260,7 @@ class SessionCoordination(SessionLocks):
             self._advisory_space, key, mode, waits=waits
         ):
             self.advisory[key, mode] += 1
+            self.effects.append(partial(self._owed.subtract, [(key, mode)]))
         self.confirm_advisory_locks()  # a leader that has stalled can grant a lock before it learns of its successor
         return is_granted
 
@@ -277,7 +281,7 @@ class SessionCoordination(SessionLocks):
             elif watch is None or watch.is_certain:
                 break
             else:
-                self._check_cancelled()
+                self.check_cancelled()
                 with blocking():
                     Call().wait(POLL_S)
         if self.ended_by is not None:
@@ -299,6 +303,7 @@ class SessionCoordination(SessionLocks):
         mode = modes.SHARE_LOCK if shared else modes.EXCLUSIVE_LOCK
         self.confirm_advisory_locks()
         count = self.advisory.pop((key, mode), 0)
+        self.effects.append(partial(self._owed.update, [(key, mode)] if count else []))
         if count > 1:
             self.advisory[key, mode] = count - 1
         elif count:
@@ -312,11 +317,25 @@ class SessionCoordination(SessionLocks):
     def advisory_unlock_all(self) -> None:
         """Release all session-level advisory locks."""
         if self.advisory:
+            self.effects.append(partial(self._owed.update, dict(self.advisory)))
             while self.advisory:
                 self.release_for_session(self._advisory_space, *self.advisory.popitem()[0])
             self.begin_statement()
             with suppress(ClusterError):
                 self._reach_leader()
+
+    def undo_effects(self, length: int) -> None:
+        """Also return to the session-level advisory locks of that moment."""
+        super().undo_effects(length)
+        while self._owed:
+            lock, difference = self._owed.popitem()
+            count = self.advisory[lock] + difference
+            if count > 0:
+                if lock not in self.advisory:
+                    self.acquire_for_session(self._advisory_space, *lock)
+                self.advisory[lock] = count
+            elif self.advisory.pop(lock, 0):
+                self.release_for_session(self._advisory_space, *lock)
 
     def _session_request(self, key: Hashable, mode: int) -> LockRequest:
         return LockRequest(self.owner, self._advisory_space, {key}, mode, False, True)
@@ -377,4 +396,4 @@ class SessionCoordination(SessionLocks):
     def receive(self, timeout_s: float) -> list[Notification]:
         """Wait for the next batch of notifications. A cancellation ends the wait; `statement_timeout` does not."""
         self._is_cancelled, self._statement_ends = False, float("inf")
-        return self.notifications.wait(timeout_s, self._check_cancelled)
+        return self.notifications.wait(timeout_s, self.check_cancelled)

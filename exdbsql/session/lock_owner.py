@@ -49,6 +49,7 @@ class LockOwner:
         awaited: the request for which the session waits, and the wall-clock time at which the wait began.
         weak: the weak table locks of the transaction's statements.
         contested: the tables on which weak locks must be requested.
+        in_routine: whether a routine is running. Its statements share the timeout and cancellation of the outer one.
         on_wait: called when a wait begins.
         while_waiting: called repeatedly during a wait for a lock, or None.
         ended_by: the error with which the loss of a lock has ended the session, or None.
@@ -67,7 +68,7 @@ class LockOwner:
         self.ended_by: Error | None = None
         self.lock_timeout_s = self.statement_timeout_s = inf
         self._running, self._is_sequence = running, is_sequence
-        self._is_cancelled = False
+        self._is_cancelled = self.in_routine = False
         self._statement_ends = inf
         self._journal: list[tuple[Locks, LockRequest]] = []
         self._held: dict[tuple[Space, int], set[Hashable]] = {}
@@ -81,6 +82,8 @@ class LockOwner:
 
     def begin_statement(self) -> None:
         """Call this before a statement's first request."""
+        if self.in_routine:
+            return
         self._is_cancelled = False
         if self.statement_timeout_s != inf or self._statement_ends != inf:
             self._statement_ends = monotonic() + self.statement_timeout_s
@@ -128,10 +131,16 @@ class LockOwner:
         """
         local, own = self._local, self._thin
         with local.mutex:
-            for need in needs:
-                if (local.spaces and need[0][0] in local.spaces) or local.thin.setdefault(need[0], own) is not own:
-                    return False
-                own.needs.append(need)
+            need = None
+            try:
+                for need in needs:
+                    if (local.spaces and need[0][0] in local.spaces) or local.thin.setdefault(need[0], own) is not own:
+                        return False
+                    own.needs.append(need)
+            except BaseException:  # a cancelled routine must not leave a lock behind
+                if need is not None and local.thin.get(need[0]) is own:
+                    own.needs.append(need)
+                raise
         return True
 
     def _journal_thin_locks(self) -> None:
@@ -272,7 +281,7 @@ class LockOwner:
             running.shield()  # other fibers use the thread meanwhile
         with blocking():
             while not call.wait(max(0.0, min(POLL_S, ends - monotonic()))):
-                self._check_cancelled()
+                self.check_cancelled()
                 if monotonic() >= ends:
                     raise OperationalError(
                         "canceling statement due to lock timeout", sqlstate=sqlstate.LOCK_NOT_AVAILABLE
@@ -283,7 +292,7 @@ class LockOwner:
                 locks.poll(request)
                 if self.while_waiting is not None:
                     self.while_waiting()
-        self._check_cancelled()
+        self.check_cancelled()
         if thread > 0:
             running.thread = thread
         if isinstance(call.result, Error):
@@ -298,11 +307,12 @@ class LockOwner:
             running.shield()  # other fibers use the thread meanwhile
         with blocking():
             while not call.wait(POLL_S):
-                self._check_cancelled()
+                self.check_cancelled()
         if thread > 0:
             running.thread = thread
 
-    def _check_cancelled(self) -> None:
+    def check_cancelled(self) -> None:
+        """Raise an error if the statement was cancelled or has timed out, or the session has ended."""
         if self.ended_by is not None:
             raise self.ended_by
         if self._is_cancelled or self._running.has_ended:

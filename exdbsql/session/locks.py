@@ -6,6 +6,9 @@ new snapshot. An uncontended statement thus runs once, with one request.
 
 An optimistic commit takes locks only on *guarded* tables and rows, which another transaction has recently locked. Locks
 never replace commit-time validation, so a lost lock can cause a conflict but no anomaly.
+
+The statements of a routine lock their own rows and run again on their own. Before they start, the calling statement
+locks what it has written so far, so that locks are taken in the order of PostgreSQL.
 """
 
 import itertools
@@ -30,14 +33,14 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of
-from exdbsql.engine.txn.lock_needs import LockNeeds, Need, Needs, changed_row, rows_of
+from exdbsql.engine.txn.lock_needs import LockNeeds, Need, Needs, Rerun, changed_row, rows_of
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.row_locker import is_written_by_others
 from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY, RELATIONS, SHARED
-from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError
+from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
 from exdbsql.session.lock_manager import LockManager
@@ -74,6 +77,7 @@ class SessionLocks(LockOwner):
         losses: the recent conflicts, or None.
         selected: the rows that the running statement has selected for locking.
         ordered: the source of sequence values if `sequence_allocation` is ``ordered`` in a cluster, else None.
+        effects: functions that undo what the running statement has done outside its transaction, if it runs again.
     """
 
     __slots__ = (
@@ -81,6 +85,7 @@ class SessionLocks(LockOwner):
         "_has_lost",
         "_shared",
         "checks_commit",
+        "effects",
         "guarded",
         "losses",
         "notifications",
@@ -93,6 +98,7 @@ class SessionLocks(LockOwner):
     ) -> None:
         super().__init__(manager, running, lambda one: engine.dictionary.sequence_by_id(one) is not None)
         self.notifications = notifications
+        self.effects: list[Callable[[], object]] = []
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self._counted: weakref.ref[ConflictError] | None = None
         self.verifies = self.checks_commit = False
@@ -147,18 +153,23 @@ class SessionLocks(LockOwner):
         self._attempt_from = None
         has_savepoints, mark = transaction.has_savepoints, transaction.savepoint()
         dictionary, may_refresh = self._engine.dictionary, alone or transaction.isolation == READ_COMMITTED
-        notified, session = len(self.notifications.pending), transaction.given_values
+        notified, effects, session = len(self.notifications.pending), len(self.effects), transaction.given_values
         if self.ordered is not None and self.ordered.trial_sequence is not None and self.position == start:
             self._run_trial(self.ordered, transaction, call, values, mark)
         for attempt in itertools.count(1):
-            is_rerun = self.position > start
-            needs, outcome = self._attempt(transaction, call, values, mark.length)
-            self._lock_needs(needs, start if is_rerun else None, attempt)
-            stale = needs.conflict() or (needs.skipped if may_refresh and not outcome else None)
+            needs = LockNeeds(transaction)
+            needs.attempt, needs.earlier = attempt, start if self.position > start else None
+            outcome = self._attempt(transaction, call, values, needs, mark.length)
+            if type(outcome) is Rerun:
+                stale: Error | None = outcome.stale
+            else:
+                self._lock_needs(needs)
+                stale = needs.conflict() or (needs.skipped if may_refresh and not outcome else None)
             if stale is None:
                 break
             transaction.rollback_to(mark)
             self.notifications.rollback_to(notified)
+            self.undo_effects(effects)
             session.run_again()
             if not may_refresh:
                 raise self._after_wait(transaction, outcome if isinstance(outcome, Error) else None, stale)
@@ -168,6 +179,8 @@ class SessionLocks(LockOwner):
                 raise DefinitionsChanged
         if isinstance(outcome, Error):
             raise outcome
+        if transaction.later is not None:
+            transaction.catch_up()
         if attempt > PATIENT_ATTEMPTS:
             self._unlock_some(start, lambda request: request.keys if request.mode == PRIORITY else set())
         if needs.deferred:
@@ -190,8 +203,9 @@ class SessionLocks(LockOwner):
         if sequence is None or (transaction.catalog is not None and sequence.id in transaction.catalog.own_sequences):
             return
         trial = transaction.given_values = session.for_trial(sequence.id, placeholders(sequence))
+        needs = LockNeeds(transaction)
         try:
-            needs, outcome = self._attempt(transaction, call, values, mark.length)
+            outcome = self._attempt(transaction, call, values, needs, mark.length)
         finally:
             transaction.given_values = session
         transaction.rollback_to(mark)
@@ -200,22 +214,54 @@ class SessionLocks(LockOwner):
             ordered.draw_with_locks(sequence, taken, self._wanted(needs.keys))
 
     def _attempt(
-        self, transaction: Transaction, call: Callable[[Transaction, Any], Any], values: Any, length: int
-    ) -> tuple[LockNeeds, Any]:
-        """Return the locks and the outcome. The outcome is an error if an open change of a row could prevent it."""
-        needs = transaction.needs = LockNeeds(transaction)
+        self,
+        transaction: Transaction,
+        call: Callable[[Transaction, Any], Any],
+        values: Any,
+        needs: LockNeeds,
+        length: int,
+    ) -> Any:
+        """Collect the locks. The outcome is an error if an open change of a row could prevent it, or a `Rerun`."""
+        transaction.needs, needs.length = needs, length
         try:
             outcome = call(transaction, values)
         except (IntegrityError, DataError) as error:
             outcome = error
             if isinstance(error, IntegrityError):
                 needs.add_violation(error)
+        except Error as error:
+            if not needs.has_routines or isinstance(error, OperationalError) and not error.is_raised:
+                raise
+            outcome = error
+        except Rerun as rerun:
+            if rerun.needs is not needs:
+                raise
+            return rerun
         finally:
             transaction.needs = None
-        for store, keys in transaction.written_since(length).items():
+        self._add_written(transaction, needs)
+        return outcome
+
+    def _add_written(self, transaction: Transaction, needs: LockNeeds) -> None:
+        for store, keys in transaction.written_since(needs.length).items():
             if store in transaction.links.outgoing or not self._is_alone_in(store):
                 needs.add_writes(store, keys)
-        return needs, outcome
+
+    def lock_so_far(self, transaction: Transaction, needs: LockNeeds) -> None:
+        """Take the locks that a running statement needs by now. Raises `Rerun` if its rows have changed."""
+        self._add_written(transaction, needs)
+        needs.length = transaction.undo_length
+        if needs.keys:
+            self._lock_needs(needs)
+        if (stale := needs.conflict()) is not None:
+            raise Rerun(stale, needs)
+        needs.forget()
+        needs.earlier = None  # the locks that follow are those of routines
+
+    def undo_effects(self, length: int) -> None:
+        """Undo the effects from a position on."""
+        while len(self.effects) > length:
+            self.effects.pop()()
 
     def _is_alone_in(self, store: TableStore) -> bool:
         return self.holds(RELATIONS, store.definition.id, modes.ACCESS_EXCLUSIVE_LOCK)
@@ -228,10 +274,13 @@ class SessionLocks(LockOwner):
             if (store := tables.get(space[1])) is not None and not self._is_alone_in(store)
         ]
 
-    def _lock_needs(self, needs: LockNeeds, earlier: int | None, attempt: int) -> None:
-        """A statement that waited with the locks of its `earlier` attempts would cause deadlocks, so it releases them."""
-        wanted = self._wanted(needs.keys)
-        if earlier is not None:
+    def _lock_needs(self, needs: LockNeeds) -> None:
+        """A statement that waited with the locks of its earlier attempts would cause deadlocks, so it releases them.
+
+        One with routines learns its needs step by step. It keeps all its locks once it has run several times.
+        """
+        wanted, earlier, attempt = self._wanted(needs.keys), needs.earlier, needs.attempt
+        if earlier is not None and not (needs.has_routines and attempt > PATIENT_ATTEMPTS):
             self._unlock_rows(earlier, needs.keys)
             if self.acquire_all(wanted, waits=False):
                 return

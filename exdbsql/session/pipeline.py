@@ -7,7 +7,7 @@ the others (`TransactionModes`). *Run* has two forms. A repeated short statement
 selected row steps compiled in. If that gives up, the general form runs, which can be cancelled and reports all errors.
 
 A step that waits may find that DDL has been committed. It raises `DefinitionsChanged`, and the statement starts over.
-`run_nested` enters the pipeline again from within a statement. See docs/engine.md.
+`run_nested` enters the pipeline again from within a statement. Routines do so through :mod:`.routines`.
 """
 
 import itertools
@@ -33,7 +33,7 @@ from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.consistency import Consistency
 from exdbsql.session.coordination import SessionCoordination
 from exdbsql.session.plans import SessionPlans
-from exdbsql.session.read_committed import Call, follow, kept_rows, log_read, run_logged
+from exdbsql.session.read_committed import Call, follow, follow_in_routine, kept_rows, log_read, run_logged
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.streams import RowStream, Streams
 from exdbsql.session.transaction_block import TransactionBlock
@@ -45,6 +45,7 @@ class Pipeline:
 
     Attributes:
         last_query: the text of the current or last statement.
+        running_tables: the tables of the client's statement, while its general form runs.
         streams: the queries whose results are computed in batches.
     """
 
@@ -60,6 +61,7 @@ class Pipeline:
         utilities: Utilities,
     ) -> None:
         self.last_query = ""
+        self.running_tables: frozenset[str] = frozenset()
         self.streams = Streams(guard, timer)
         self._block, self._locks, self._guard, self._running, self._timer = block, locks, guard, guard.running, timer
         self._consistency, self._plans, self._committer, self._utilities = consistency, plans, committer, utilities
@@ -70,10 +72,12 @@ class Pipeline:
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
         """Run one statement."""
         running, plans = self._running, self._plans
+        if running.thread or in_callbacks:
+            if self._guard.is_reentered:
+                return self._run_reentered(sql, parameters)
+            self._guard.check_may_start()
         self.last_query = sql
         planned = plans.planned.get(sql)
-        if running.thread or in_callbacks:
-            self._guard.check_may_start()
         if self._consistency.catches_up and sql not in self._controls:
             self._consistency.before_planning(sql)
         if planned is None or planned.dictionary is not plans.catalog.dictionary:
@@ -172,7 +176,7 @@ class Pipeline:
     def check_may_run(self, planned: PlannedStatement) -> None:
         """Refuse a statement that the transaction or the cluster does not allow now; 25P02, 25006, NoQuorumError."""
         self._block.check_not_failed()
-        if planned.writes:
+        if planned.changes_rows:
             if not planned.writes_temporary:
                 self._block.check_writable(planned.shape.kind)
             if planned.writes_replicated:
@@ -214,6 +218,7 @@ class Pipeline:
                 if planned is None:
                     found, has_begun = self._plans.prepare(sql, parameters), False
                     if not isinstance(found, PlannedStatement):
+                        self.running_tables = frozenset()
                         return timer.finish_utility(sql, started, self._utilities.run(sql, found, parameters))
                     planned, started = found, perf_counter()
                 answer = self._run_guarded(sql, planned, parameters, has_begun)
@@ -259,6 +264,8 @@ class Pipeline:
             running.thread, running.command = running.at_rest, ""
             if self._block.given_values.former:  # left by an attempt that gave up
                 self._block.given_values.former = {}
+            if self._locks.effects:
+                self._locks.effects.clear()
         if not planned.gives_rows:
             return planned.shape, None, outcome, None
         if type(outcome) is RowStream:
@@ -292,6 +299,8 @@ class Pipeline:
         Only the run step is called through `in_context`, because a commit reads the caller's context variables.
         """
         block, locks = self._block, self._locks
+        if not locks.in_routine:
+            self.running_tables = planned.tables
         if locks.ordered is not None:
             rows = None if call is planned.run or not planned.writes else len(values)
             in_context = partial(locks.ordered.run, block.given_values, planned, rows, in_context)
@@ -300,11 +309,13 @@ class Pipeline:
                 self._before_snapshot(planned)
             if not block.autocommitting:
                 break
+            commits = block.procedure_commits
             try:
                 return self._execute_alone(planned, call, values, in_context)
             except ConflictError as conflict:
-                if not (planned.writes and locks.retries(conflict, attempt)):
+                if not (planned.writes and commits == block.procedure_commits and locks.retries(conflict, attempt)):
                     raise
+                locks.undo_effects(0)
         transaction = block.enter()
         if planned.dictionary is not self._plans.catalog.dictionary:
             raise DefinitionsChanged
@@ -317,7 +328,7 @@ class Pipeline:
             transaction.check_tables(planned.tables)
             outcome = (
                 in_context(locks.run, transaction, call, values, False)
-                if locks.waits and planned.writes
+                if locks.waits and planned.locks_rows
                 else in_context(call, transaction, values)
             )
         if block.early is not None and planned.writes:
@@ -334,11 +345,13 @@ class Pipeline:
             running.thread = get_ident()
             outcome = (
                 in_context(locks.run, transaction, call, values, True)
-                if locks.waits and planned.writes
+                if locks.waits and planned.locks_rows
                 else in_context(call, transaction, values)
             )
             running.shield()
-            if planned.writes or transaction.by_table or locks.notifications.pending:
+            if self._block.transaction is not None:  # a routine has used the block
+                self._committer.commit_block()
+            elif planned.writes or transaction.by_table or locks.notifications.pending:
                 self._committer.commit_transaction(transaction)
             elif self._database.storage is not None:
                 self._consistency.after_query()
@@ -355,6 +368,8 @@ class Pipeline:
                     running.settle()
                 except StatementCancelled:
                     running.settle()
+            if self._block.transaction is not None:
+                self._block.rollback()
             if transaction.is_open:
                 try:
                     transaction.rollback()
@@ -413,8 +428,18 @@ class Pipeline:
                 call = lambda transaction, values: self._locks.run(transaction, planned.statement.call, values, False)
         return (
             call(transaction, values)
-            if self._running.thread
+            if self._running.thread and not self._guard.is_reentered
             else self._guard.run_cancellable(call, transaction, values)
+        )
+
+    def _run_reentered(self, sql: str, parameters: Parameters) -> Answer:
+        """Run the statement of an EXECUTE or DECLARE in a routine."""
+        found = self._plans.prepare(sql, parameters)
+        assert isinstance(found, PlannedStatement)
+        planned, values = self._bind(operator.call, found, parameters)
+        outcome = self.run_nested(self.enter_statement(replicated=planned.uses_replicated), planned, values)
+        return (
+            (planned.shape, outcome, len(outcome), None) if planned.gives_rows else (planned.shape, None, outcome, None)
         )
 
     # Statements without a plan
@@ -428,7 +453,9 @@ class Pipeline:
         """
         block = self._block
         self._consistency.before_snapshot(uses_replicated=replicated)
-        if block.enter().log is not None:
+        if self._locks.in_routine:
+            follow_in_routine(block.enter())
+        elif block.enter().log is not None:
             follow(block)
         self._plans.follow_ddl()
         return block.enter()  # a replay replaces the transaction
@@ -453,7 +480,7 @@ class Pipeline:
                 block.rollback()
             raise
         finally:
-            self._running.thread = self._running.at_rest
+            self._running.thread = BUSY if self._locks.in_routine else self._running.at_rest
         if transaction.log is not None:
             transaction.log.append(None)
         self._plans.choose_catalog()

@@ -232,7 +232,7 @@ class SessionPlans:
         try:
             found = self._prepare(sql, keep, parameters)
             if isinstance(found, WITH_NAMES):
-                found = resolved_statement(found, sql, Names(self.catalog.dictionary, self.path))
+                found = self.resolved(found, sql)
             missing = "" if keep else self._missing_table(found)
         except ProgrammingError as error:
             if error.sqlstate == states.SYNTAX_ERROR:
@@ -254,6 +254,10 @@ class SessionPlans:
         if isinstance(found, PlannedStatement) and found.uses_replicated:
             self._database.wait_ready()
         return found
+
+    def resolved(self, statement: Control, sql: str) -> Control:
+        """A utility statement with stored names."""
+        return resolved_statement(statement, sql, Names(self.catalog.dictionary, self.path))
 
     def _prepare(self, sql: str, keep: bool, parameters: Any) -> PlannedStatement | Control | DdlText:
         """Call `StatementCache.prepare`, and report truncated names. A protocol may prepare one statement repeatedly."""

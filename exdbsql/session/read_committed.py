@@ -31,8 +31,10 @@ from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatemen
 from exdbsql.common.statement_arguments import sendable
 from exdbsql.engine.mvcc.catalog import definitions_in_force
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
+from exdbsql.engine.txn.lock_needs import Rerun
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import ConflictError
 from exdbsql.session.locks import ATTEMPTS
 from exdbsql.session.transaction_block import TransactionBlock
@@ -92,20 +94,21 @@ def run_logged(block: TransactionBlock, planned: PlannedStatement, call: Call, v
         ConflictError: the earlier statements cannot be repeated; see the module.
     """
     locks, session = block.locks, block.given_values
-    notified = len(locks.notifications.pending)
+    notified, effects = len(locks.notifications.pending), len(locks.effects)
     for attempt in range(1, ATTEMPTS + 1):
         transaction, before = block.enter(), session.copy()
         given = session.statement = {}
-        waits = planned.writes and locks.waits
+        waits = planned.locks_rows and locks.waits
         try:
             outcome = locks.run(transaction, call, values, False) if waits else call(transaction, values)
-            if planned.writes and not waits:
+            if planned.writes and not locks.waits:
                 transaction.refresh()
             break
         except ConflictError as conflict:
             if attempt == ATTEMPTS:
                 raise
             locks.notifications.rollback_to(notified)
+            locks.undo_effects(effects)
             locks.lost(transaction, conflict)
             _repeat(block, conflict)
         finally:
@@ -149,6 +152,15 @@ def follow(block: TransactionBlock) -> None:
         _repeat(block, conflict)
 
 
+def follow_in_routine(transaction: Transaction) -> None:
+    """Under READ COMMITTED, take a new snapshot for a statement of a routine. A conflict ends the outermost statement."""
+    if transaction.isolation == READ_COMMITTED and transaction.former is None:
+        try:
+            transaction.refresh()
+        except ConflictError as conflict:
+            raise Rerun(conflict) from None
+
+
 def _is_current(block: TransactionBlock, planned: PlannedStatement) -> bool:
     """Whether a plan that has run can run again, because DDL has not changed its objects."""
     if planned.dictionary is block.dictionary():
@@ -172,7 +184,7 @@ def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
     transaction.former, transaction.began_at = former, former.began_at
     transaction.is_read_only = False  # it may have become so after its changes
     try:
-        marks = [transaction.savepoint()]
+        marks, block.is_replaying = [transaction.savepoint()], True
         for planned, values, outcome, transaction.deferral, how in entries:
             if type(how) is tuple:
                 call, transaction.given_values = planned.run, block.given_values.again({})
@@ -187,6 +199,8 @@ def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
         if problem is conflict:
             block.locks.lost(former, conflict)
         raise
+    finally:
+        block.is_replaying = False
     transaction.given_values, transaction.log, transaction.former = block.given_values, entries, None
     transaction.deferral, transaction.is_read_only = former.deferral, former.is_read_only
     block.replace(transaction, marks)

@@ -33,6 +33,7 @@ from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, D
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.values.date_style import DateStyle
+from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.session.activity import Activity
 from exdbsql.session.commits import Committer
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
@@ -45,6 +46,7 @@ from exdbsql.session.memory_budget import HISTORY_BYTES
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.plans import SessionPlans
+from exdbsql.session.routines.host import SessionHost
 from exdbsql.session.setting_functions import SettingFunctions
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transaction_block import TransactionBlock
@@ -81,8 +83,9 @@ class Session:
         self.block: TransactionBlock = block
         block.early = None if database.replication is None else database.replication.log.early
         guard = self._guard = ConcurrencyGuard(block, self._running, in_cluster=in_cluster)
-        self.consistency = Consistency(database, block, guard)
-        plans = self.plans = SessionPlans(database, self.settings, block, guard, self.notice)
+        self.consistency: Consistency = Consistency(database, block, guard)
+        plans = SessionPlans(database, self.settings, block, guard, self.notice)
+        self.plans: SessionPlans = plans
         timer = self.timer = StatementTimer(self, database.statistics)
         committer = Committer(self.settings, block, locks, guard, timer, self.consistency)
         self.check_held = self.settings.check_growth = HeldState(database.engine, block, self.prepared).check_growth
@@ -112,6 +115,7 @@ class Session:
         self.check_preparable, self.known_plan, self.redact = plans.check_preparable, plans.known_plan, plans.redact
         self.check_room = database.watch.check_room
         self.mark_provisional, self.is_logged = plans.mark_provisional, self.forecast.is_logged
+        self.host = block.given_values.host = SessionHost(self, database, guard, committer)
         if database.engine.memory_limit is not None:
             self.limit_statements()
 
@@ -282,6 +286,7 @@ class Session:
         self.streams.close()
         self.block.locks.close()
         self.block.temporary.forget()
+        self.host.forget()
         self.prepared.clear()  # a session is part of reference cycles, so it may outlive its client for long
         self.settings.drop_custom()
         self.plans.choose_catalog()  # the private plans hold the temporary tables
@@ -344,6 +349,7 @@ class Session:
     def forget_plans(self) -> None:
         """DISCARD PLANS: plan the statements of this session anew."""
         self.plans.statements.forget_plans()
+        self.host.forget()
 
     def copy_in(self, sql: str) -> CopyIn:
         """Begin a COPY FROM STDIN; errors as of :class:`~exdbsql.commands.copy.copy_in.CopyIn`."""
@@ -382,6 +388,8 @@ class Session:
         self.timer.refresh()
         if (style := self.settings.date_style()) != self.date_style:
             self._guard.use_date_style(style)
+            if block.locks.in_routine:
+                current_date_style.set(style)
             self.plans.choose_catalog()
         self.plans.follow_path()
         block.given_values.settings_changed()
@@ -401,6 +409,10 @@ class Session:
 
     def notice(self, text: str, level: str = "") -> None:
         """Add a notice to the next result. `client_min_messages` filters by `level`, or else by the text's prefix."""
-        if self.settings.reports(level or ("warning" if text.startswith("WARNING") else "notice")):
-            self.notices.append(Notice.of(text))
-            del self.notices[:-KEPT_NOTICES]
+        notice, locks = Notice.of(text), self.block.locks
+        if notice.severity == "INFO" or self.settings.reports(level or notice.level):
+            self.notices.append(notice)
+            if locks.in_routine:  # they count towards `work_mem`
+                locks.effects.append(self.notices.pop)
+            elif not locks.effects:
+                del self.notices[:-KEPT_NOTICES]

@@ -35,6 +35,7 @@ class SettingFunctions:
     def set(self, name: str, value: str | None, local: bool) -> None:
         """Change the value as part of the running transaction."""
         if name not in OF_TRANSACTION:
+            self._block.locks.effects.append(partial(self._settings.go_back, self._settings.values))
             self._settings.set(name, value, local=local, in_transaction=True)
             return
         modes = self._block.modes.of_setting(name, value)

@@ -49,6 +49,8 @@ class TransactionBlock:
         default_autocommit: the value of `autocommitting` outside a block.
         early: sends rows while the transaction runs, where the node was told to; else None.
         failed: a statement failed.
+        is_replaying: whether READ COMMITTED is running earlier statements again.
+        procedure_commits: how often a procedure has ended a transaction. Its statement can then not run again.
         started: the `perf_counter` value at its first timed statement, or 0.
         modes: isolation level and read-only mode.
         is_explicit: whether BEGIN opened it.
@@ -71,6 +73,8 @@ class TransactionBlock:
             "definitions_changed",
             "dictionary",
             "early",
+            "is_replaying",
+            "procedure_commits",
         ),
         *("failed", "given_values", "is_explicit", "locks", "modes", "started", "temporary", "transaction"),
     )
@@ -86,6 +90,8 @@ class TransactionBlock:
         self.autocommitting = False
         self.early: EarlyData | None = None
         self.failed = False
+        self.is_replaying = False
+        self.procedure_commits = 0
         self.started = 0.0
         self.modes = TransactionModes(settings, in_cluster=in_cluster)
         self.given_values = SessionValues()
@@ -267,6 +273,8 @@ class TransactionBlock:
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
         self.modes.checks_statements, self.modes.only_locks = True, False
+        if self.transaction is not None:
+            self.transaction.resume(None)  # a cancellation may have kept a routine from it
         if self.autocommitting and self.transaction is not None:
             self.rollback()
         self.failed = self.is_open
@@ -332,17 +340,18 @@ class TransactionBlock:
         if self.autocommitting:
             raise _no_block("SAVEPOINT")
         transaction = self.transaction  # where there is none yet, the snapshot is left to the first statement
-        mark = Savepoint(0, temporary=self.temporary.catalog) if transaction is None else transaction.savepoint()
-        self._savepoints.append(
-            NamedSavepoint(
-                name,
-                mark,
-                len(transaction.log or ()) if transaction else 0,
-                self._settings.values,
-                frozenset(self.cursors.values()),
-                self.modes.read_only,
-                self.locks.mark(),
-            )
+        self._savepoints.append(self.savepoint(transaction, name))
+
+    def savepoint(self, transaction: Transaction | None, name: str = "") -> NamedSavepoint:
+        """The argument for `go_back`."""
+        return NamedSavepoint(
+            name,
+            Savepoint(0, temporary=self.temporary.catalog) if transaction is None else transaction.savepoint(),
+            len(transaction.log or ()) if transaction else 0,
+            self._settings.values,
+            frozenset(self.cursors.values()),
+            self.modes.read_only,
+            self.locks.mark(),
         )
 
     def held_sizes(self) -> Iterator[int]:
@@ -371,6 +380,14 @@ class TransactionBlock:
         position = self._find(name)
         savepoint = self._savepoints[position]
         transaction = self.transaction
+        self.go_back(transaction, savepoint)
+        if transaction is not None and transaction.log is not None:
+            del transaction.log[savepoint.statements :]
+        del self._savepoints[position + 1 :]
+        self.failed = False
+
+    def go_back(self, transaction: Transaction | None, savepoint: NamedSavepoint) -> None:
+        """Undo the changes, locks, settings and cursors since a savepoint."""
         if transaction is not None:
             catalog, temporary = transaction.catalog, transaction.temporary
             transaction.rollback_to(savepoint.mark)
@@ -382,10 +399,6 @@ class TransactionBlock:
         self.locks.rollback_to(savepoint.locks)
         self._settings.go_back(savepoint.values)
         self.cursors = {name: cursor for name, cursor in self.cursors.items() if cursor in savepoint.cursors}
-        if transaction is not None and transaction.log is not None:
-            del transaction.log[savepoint.statements :]
-        del self._savepoints[position + 1 :]
-        self.failed = False
 
     def _find(self, name: str) -> int:
         if self.autocommitting:

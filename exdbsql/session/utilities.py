@@ -70,6 +70,7 @@ class Utilities:
         if isinstance(statement, _TRANSACTION_CONTROL) and len(sql) <= _LONGEST_CONTROL:
             self._remember_control(sql, statement)
         answer = self._run(sql, statement, parameters)
+        self._block.locks.effects.clear()
         if self._block.locks.active and not self._block.is_open:
             self._block.locks.end()
         return answer

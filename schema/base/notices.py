@@ -1,6 +1,8 @@
 """Notices and warnings: messages to the client that do not fail the statement."""
 
-from typing import Self
+from typing import Final, Self
+
+_SEVERITIES: Final = ("DEBUG", "LOG", "INFO", "NOTICE", "WARNING")
 
 
 class Notice(str):
@@ -11,16 +13,30 @@ class Notice(str):
     Attributes:
         sqlstate: the code that PostgreSQL gives the message.
         is_native_only: whether PostgreSQL's clients do not receive it, because they expect no message here.
+        fields: the values of detail, hint, context, schema, table, column, constraint and datatype that it has.
     """
 
     sqlstate: str
     is_native_only: bool
+    fields: dict[str, str]
 
-    def __new__(cls, text: str, sqlstate: str = "", *, is_native_only: bool = False) -> Self:
+    def __new__(cls, text: str, sqlstate: str = "", *, is_native_only: bool = False, **fields: str | None) -> Self:
         notice = super().__new__(cls, text)
         notice.sqlstate = sqlstate or ("01000" if text.startswith("WARNING") else "00000")
         notice.is_native_only = is_native_only
+        notice.fields = {name: value for name, value in fields.items() if value is not None}
         return notice
+
+    @property
+    def severity(self) -> str:
+        """The word that the text begins with, or NOTICE."""
+        word = self.partition(":")[0]
+        return word if word in _SEVERITIES else "NOTICE"
+
+    @property
+    def level(self) -> str:
+        """The severity as a value of `client_min_messages`."""
+        return self.severity.lower()
 
     @classmethod
     def of(cls, text: str) -> "Notice":
@@ -29,4 +45,4 @@ class Notice(str):
 
     def reworded(self, text: str) -> "Notice":
         """The same notice with another text."""
-        return Notice(text, self.sqlstate, is_native_only=self.is_native_only)
+        return Notice(text, self.sqlstate, is_native_only=self.is_native_only, **self.fields)

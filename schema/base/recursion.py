@@ -59,7 +59,7 @@ def recursive(function: Callable[P, T], levels: int = 1) -> Callable[P, T]:
                 return function(*arguments, **options)
             if outer > MAX_LEVELS:
                 raise RecursionError("the statement is nested too deeply")
-            return _in_new_segment(partial(function, *arguments, **options))
+            return in_new_segment(partial(function, *arguments, **options))
         finally:
             _depth.level = outer
 
@@ -70,7 +70,8 @@ class _Segment(greenlet):
     """A part of the call stack. Its parent runs the trampoline."""
 
 
-def _in_new_segment(work: Callable[[], T]) -> T:
+def in_new_segment(work: Callable[[], T]) -> T:
+    """Call `work` on an empty stack."""
     current = getcurrent()
     trampoline = current.parent if isinstance(current, _Segment) else None
     segment = _Segment(lambda: [work()], current if trampoline is None else trampoline)

@@ -1,0 +1,87 @@
+"""The compiled routines of a session, with their SET clauses and roles."""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from exdbsql.commands.settings import Values
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.model.routines import Routine
+from exdbsql.session.routines.call_stack import NO_TABLES, Activation, Tables
+
+if TYPE_CHECKING:
+    from exdbsql.session.routines.host import SessionHost
+
+
+class SessionFunction:
+    """A routine of one session. It is compiled again when the definitions, the search path or the role have changed.
+
+    Args:
+        owner: returns the role of a routine with SECURITY DEFINER.
+    """
+
+    def __init__(
+        self,
+        host: "SessionHost",
+        routine: Routine,
+        compiled: Callable[[], Callable[..., Any]],
+        owner: Callable[[], str],
+    ) -> None:
+        self.routine = routine
+        self.is_plain = not (routine.settings or routine.is_security_definer)
+        self._host, self._run, self._plans = host, host.stack.run, host.session.plans
+        self._compile, self._owner = compiled, owner
+        self._is_volatile = routine.volatility == "volatile"
+        self._function: Callable[..., Any] = self._call_compiled
+        self._cache: object = None
+        self._dictionary: object = None
+
+    def call(self, txn: Transaction, *inputs: Any) -> Any:
+        """Call a function, or a trigger's function without transition tables."""
+        activation, plans = Activation(), self._plans
+        activation.is_volatile = self._is_volatile
+        if self.is_plain and self._cache is plans.statements and self._dictionary is plans.catalog.dictionary:
+            return self._run(activation, self._function, txn, inputs)
+        return self._run(activation, self._call_as_defined, txn, inputs)
+
+    def call_with(
+        self, txn: Transaction, inputs: Sequence[Any], tables: Tables = NO_TABLES, may_commit: bool = False
+    ) -> Any:
+        """Call a procedure, or a trigger's function."""
+        activation = Activation()
+        activation.is_volatile, activation.tables = self._is_volatile, tables
+        activation.may_commit = may_commit and self.is_plain
+        return self._run(activation, self._call_as_defined, txn, inputs)
+
+    def _call_as_defined(self, txn: Transaction, *inputs: Any) -> Any:
+        work = partial(self._call_compiled, txn, *inputs)
+        if self.routine.settings:
+            work = partial(self._with_settings, txn, work)
+        return txn.given_values.run_as(self._owner(), work) if self.routine.is_security_definer else work()
+
+    def _call_compiled(self, txn: Transaction, *inputs: Any) -> Any:
+        cache, dictionary = self._plans.statements, self._plans.catalog.dictionary
+        if self._cache is not cache or self._dictionary is not dictionary:
+            self._function = self._compile()
+            self._cache, self._dictionary = cache, dictionary
+        return self._function(txn, *inputs)
+
+    def _with_settings(self, txn: Transaction, work: Callable[[], Any]) -> Any:
+        """Apply the SET clauses during a call. A SET without LOCAL in the routine outlasts it."""
+        settings = self._host.session.settings
+        before, names = settings.values, {name for name, _ in self.routine.settings}
+        copy = txn.given_values.settings if txn.former is not None else None  # which a replayed statement reads
+        copied = {name: copy.get(name) for name in names} if copy else {}
+        try:
+            for name, value in self.routine.settings:
+                settings.set(name, value, local=True, in_transaction=True)
+                if copy:
+                    copy.set(name, value, True)
+            return work()
+        finally:
+            now = settings.values
+            local = {name: value for name, value in now.local.items() if name not in names}
+            local |= {name: before.local[name] for name in names if name in before.local and name in now.local}
+            settings.go_back(Values(now.session, local))
+            for name, value in copied.items():
+                txn.given_values.settings.set(name, value, True)  # type: ignore[union-attr]

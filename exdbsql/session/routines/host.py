@@ -1,0 +1,289 @@
+"""The :class:`~exdbsql.engine.txn.routine_host.RoutineHost` of a session."""
+
+import itertools
+from collections.abc import Callable, Mapping, Sequence
+from decimal import Overflow
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.commands.control import CreateTableAs, Modes, parse_control
+from exdbsql.commands.declared_cursors import ALL, Close, Fetch, OpenCursor, run_cursor, turned
+from exdbsql.commands.result_rows import ResultRows
+from exdbsql.commands.select_into import read_select_into
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.lock_needs import Rerun
+from exdbsql.engine.txn.routine_host import (
+    Columns,
+    NestedStatement,
+    RoutineCall,
+    RoutineFunction,
+    TriggerCall,
+    TriggerFunction,
+    Variables,
+)
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.statements import first_keywords
+from exdbsql.schema.ddl.parser import is_ddl
+from exdbsql.schema.errors import (
+    ClusterError,
+    ConflictError,
+    Error,
+    NotSupportedError,
+    OperationalError,
+    ProgrammingError,
+)
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.session.commits import Committer
+from exdbsql.session.concurrency_guard import ConcurrencyGuard, as_error
+from exdbsql.session.owner import SessionOwner
+from exdbsql.session.routines.call_stack import Activation, CallStack, too_deep
+from exdbsql.session.routines.functions import SessionFunction
+from exdbsql.session.routines.statements import NestedPlan
+from exdbsql.session.routines.utilities import NestedUtility, columns_of
+
+if TYPE_CHECKING:
+    from exdbsql.session.session import Session
+
+_KEPT_FUNCTIONS: Final = 1000
+
+
+class SessionHost:
+    """Gives routines what they need of their session."""
+
+    def __init__(
+        self, session: "Session", database: SessionOwner, guard: ConcurrencyGuard, committer: Committer
+    ) -> None:
+        self.session, self.database, self.guard, self.stack = session, database, guard, CallStack(session)
+        self._block, self._committer = session.block, committer
+        self._functions: dict[RoutineCall | TriggerCall, SessionFunction] = {}
+        self._by_identity: dict[int, tuple[object, SessionFunction]] = {}
+        self._portals = itertools.count(1)
+
+    # Routines
+
+    def function(self, call: RoutineCall) -> RoutineFunction:
+        """The compiled routine. The caller handles STRICT."""
+        return self._function(call).call
+
+    def trigger(self, call: TriggerCall, transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
+        """The compiled function of a trigger."""
+        function = self._function(call)
+        if not transition_tables:
+            return function.call
+        tables = {name: (call.row_type, rows) for name, rows in transition_tables.items()}
+        return lambda txn, old, new: function.call_with(txn, (old, new), tables)
+
+    def _function(self, call: RoutineCall | TriggerCall) -> SessionFunction:
+        """Plans keep their calls, whose identity is much cheaper to look up than their value."""
+        known = self._by_identity.get(id(call))
+        if known is not None:
+            return known[1]
+        if len(self._by_identity) >= _KEPT_FUNCTIONS:
+            self.forget()
+        routine = call.routine if isinstance(call, RoutineCall) else self._trigger_routine(call)
+        function = self._functions.get(call)
+        if function is None or function.routine is not routine:
+            function = SessionFunction(self, routine, partial(self._compile, call), partial(self._owner, routine))
+        self._functions[call], self._by_identity[id(call)] = function, (call, function)
+        return function
+
+    def _trigger_routine(self, call: TriggerCall) -> Routine:
+        return next(one for one in self.session.dictionary.routines[call.trigger.function] if not one.inputs)
+
+    def _owner(self, routine: Routine) -> str:
+        if routine.is_temporary:
+            return self.session.settings.selected_role
+        return self.session.dictionary.access.acl(routine.key).owner
+
+    def _compile(self, call: RoutineCall | TriggerCall) -> Callable[..., Any]:
+        raise NotSupportedError("routines")
+
+    def _compile_block(self, body: str, txn: Transaction) -> None:
+        raise NotSupportedError("DO")
+
+    def forget(self) -> None:
+        """Discard the compiled routines."""
+        self._functions.clear()
+        self._by_identity.clear()
+
+    def call(self, txn: Transaction, call: RoutineCall, inputs: Sequence[Any]) -> Any:
+        """Run the procedure of a CALL."""
+        function = self._function(call)
+        return self._in_root(txn, lambda txn: function.call_with(txn, inputs, may_commit=self._may_commit))
+
+    def do(self, txn: Transaction, body: str) -> None:
+        """Run the block of a DO."""
+        self._in_root(txn, partial(self._do, body))
+
+    def _do(self, body: str, txn: Transaction) -> None:
+        activation = Activation()
+        activation.is_volatile, activation.may_commit = True, self._may_commit
+        self.stack.run(activation, partial(self._compile_block, body), txn, ())
+
+    def _in_root(self, txn: Transaction, work: Callable[[Transaction], Any]) -> Any:
+        """A client's CALL or DO has no state that would have to be suspended."""
+        if self.stack.top.depth:
+            return work(txn)
+        activation = Activation()
+        activation.is_volatile = activation.is_ready = True
+        if self._block.autocommitting:
+            self._block.transaction, activation.may_commit = txn, True
+        return self.stack.run(activation, work, txn, ())
+
+    @property
+    def _may_commit(self) -> bool:
+        return self.stack.top.may_commit and not self.stack.top.subtransactions
+
+    # Statements
+
+    def names(self) -> Names:
+        """The session's definitions and search path."""
+        return self.session.names
+
+    def prepare(
+        self,
+        sql: str,
+        variables: Variables,
+        *,
+        read_only: bool = False,
+        results: Sequence[SqlType] = (),
+        is_dynamic: bool = False,
+    ) -> NestedStatement:
+        """Plan a query or change, or parse a utility statement."""
+        control, query = parse_control(sql), None
+        if control is None and not is_ddl(first_keywords(sql)):
+            try:
+                return NestedPlan(self.session, self.stack, sql, variables, read_only, results, is_dynamic)
+            except ProgrammingError as error:
+                if error.sqlstate != states.SYNTAX_ERROR or (control := read_select_into(sql)) is None:
+                    raise
+        if isinstance(control, CreateTableAs):
+            query = NestedPlan(self.session, self.stack, control.query, variables, False)
+        return NestedUtility(self, sql, control, query, read_only=read_only, is_dynamic=is_dynamic)
+
+    def use_block(self, txn: Transaction) -> None:
+        """Prepare for work on the session's transaction block, which a replay cannot repeat."""
+        if txn.former is not None:
+            raise Rerun(ConflictError("a concurrent transaction changed the statements that a routine executes"))
+        if not self.stack.top.is_ready:
+            self.stack.make_ready(self.stack.top, txn)
+        self._block.transaction = txn  # an autocommit statement has not entered it there
+        if txn.log is not None and (not txn.log or txn.log[-1] is not None):
+            txn.log.append(None)
+
+    def notice(self, notice: Notice) -> None:
+        """Queue a message for the client. A replayed statement has sent it already."""
+        if not self._block.is_replaying:
+            self.session.notice(notice)
+
+    # Transactions
+
+    def begin_subtransaction(self, txn: Transaction) -> Any:
+        """Return a mark for `end_subtransaction`."""
+        activation = self.stack.top
+        if not activation.is_ready:
+            self.stack.make_ready(activation, txn)
+        mark = txn.has_savepoints, txn.suspension, activation.subtransactions, self._block.savepoint(txn)
+        activation.subtransactions += 1
+        return mark
+
+    def end_subtransaction(self, txn: Transaction, mark: Any, *, undo: bool) -> None:
+        """Keep or undo what has happened since the mark."""
+        has_savepoints, suspension, self.stack.top.subtransactions, savepoint = mark
+        if undo:
+            txn.resume(suspension)
+            self._block.go_back(txn, savepoint)
+        txn.has_savepoints = has_savepoints
+
+    def caught(self, problem: BaseException) -> Error | None:
+        """The error that an exception handler may see. Cancellations and failures of the node or session pass."""
+        if isinstance(problem, RecursionError):
+            return too_deep()
+        if isinstance(problem, Overflow):
+            return as_error(problem)
+        if not isinstance(problem, Error) or isinstance(problem, ClusterError) or problem is self._block.locks.ended_by:
+            return None
+        if problem.sqlstate == states.QUERY_CANCELED and not problem.is_raised:
+            return None
+        self.session.redact(problem)
+        return problem
+
+    def transaction(self, txn: Transaction) -> Transaction:
+        """The transaction in which a routine goes on after a CALL or DO."""
+        return txn if txn.is_open else self._block.enter()
+
+    def end_transaction(self, *, commit: bool, chain: bool) -> Transaction:
+        """COMMIT or ROLLBACK in a procedure or DO block. Return the next transaction."""
+        activation, block, running = self.stack.top, self._block, self.guard.running
+        if not activation.may_commit:
+            raise OperationalError("invalid transaction termination", sqlstate="2D000")
+        if activation.subtransactions:
+            what = "commit" if commit else "roll back"
+            raise OperationalError(f"cannot {what} while a subtransaction is active", sqlstate="2D000")
+        modes, thread = Modes(block.modes.isolation_name, block.modes.read_only), running.thread
+        running.shield()
+        if commit:
+            self._committer.commit_block()
+            block.procedure_commits += 1
+            block.locks.effects.clear()
+        else:
+            block.rollback()
+        if chain:
+            block.modes.choose(modes)
+        self.session.consistency.before_snapshot(uses_replicated=True)
+        transaction = block.enter()
+        running.thread = thread
+        block.locks.check_cancelled()
+        return transaction
+
+    # Cursors
+
+    def open_cursor(
+        self,
+        txn: Transaction,
+        name: str | None,
+        statement: NestedStatement,
+        values: tuple[Any, ...],
+        scroll: bool | None,
+    ) -> str:
+        """Open a cursor of the session, and return its name. All its rows are computed now."""
+        cursors = self._block.cursors
+        if name in cursors:
+            raise ProgrammingError(f'cursor "{name}" already in use', sqlstate=states.DUPLICATE_CURSOR)
+        if isinstance(statement, NestedPlan) and statement.columns is None:
+            raise ProgrammingError(
+                f"cannot open {statement.tag} query as cursor", sqlstate=states.INVALID_CURSOR_DEFINITION
+            )
+        self.use_block(txn)
+        rows = statement.run(txn, values)
+        assert isinstance(statement, (NestedPlan, NestedUtility))
+        if not isinstance(rows, list):
+            raise ProgrammingError(
+                f"cannot open {statement.tag} query as cursor", sqlstate=states.INVALID_CURSOR_DEFINITION
+            )
+        while name is None or name in self._block.cursors:
+            name = f"<unnamed portal {next(self._portals)}>"
+        self._block.cursors[name] = OpenCursor(statement.sql, statement.shape, ResultRows(rows), scroll is not False)
+        self._block.locks.effects.append(lambda: self._block.cursors.pop(name, None))
+        return name
+
+    def fetch(self, txn: Transaction, name: str, direction: str, count: int | None) -> tuple[Columns, list[Row]]:
+        """Move a cursor, and return the rows on the way."""
+        self.use_block(txn)
+        if (cursor := self._block.cursors.get(name)) is not None:
+            self._block.locks.effects.append(partial(setattr, cursor, "position", cursor.position))
+        count = ALL if count is None else count
+        how = turned(direction, count) if direction in ("forward", "backward") else (direction, count)
+        shape, rows, _, _ = self.guard.reentered(partial(run_cursor, self.session, Fetch(name, *how)))
+        return columns_of(shape) or (), rows or []
+
+    def close_cursor(self, name: str) -> None:
+        """Close a cursor of the session."""
+        cursor = self._block.cursors.get(name)
+        run_cursor(self.session, Close(name))
+        if cursor is not None:
+            self._block.locks.effects.append(lambda: self._block.cursors.update({name: cursor}))

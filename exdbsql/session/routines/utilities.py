@@ -1,0 +1,166 @@
+"""The utility statements of routines. They run as in a transaction block, within the outer statement."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, cast
+
+from exdbsql.commands.cluster_statements import AlterCluster
+from exdbsql.commands.control import (
+    Begin,
+    Commit,
+    Control,
+    CreateTableAs,
+    Discard,
+    Exchange,
+    Notify,
+    Release,
+    Rollback,
+    RollbackTo,
+    SetSavepoint,
+    Show,
+    Truncate,
+)
+from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.declared_cursors import Fetch
+from exdbsql.commands.no_effect import NoEffect
+from exdbsql.commands.statement_cache import DdlText, DefinitionsChanged
+from exdbsql.commands.utility import run_utility
+from exdbsql.common.result import Answer, Shape
+from exdbsql.engine.ddl.table_locks import is_concurrent
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.routine_host import Columns, Variable
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.statements import first_keywords
+from exdbsql.schema.errors import NotSupportedError, OperationalError
+from exdbsql.schema.model.ddl_statements import CreateDatabase, DropDatabase
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.session.routines.statements import NestedPlan
+
+if TYPE_CHECKING:
+    from exdbsql.session.routines.host import SessionHost
+
+_TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
+
+
+def columns_of(shape: Shape) -> Columns | None:
+    """The names and types of a result."""
+    return None if shape.columns is None else tuple((one.name, one.sql_type or TEXT) for one in shape.columns)
+
+
+class NestedUtility:
+    """A :class:`~exdbsql.engine.txn.routine_host.NestedStatement` without a plan. Its names are resolved in each run.
+
+    Args:
+        control: the parsed statement, or None for DDL.
+        query: the plan of a CREATE TABLE AS, which may use variables.
+    """
+
+    def __init__(
+        self,
+        host: "SessionHost",
+        sql: str,
+        control: Control | None,
+        query: NestedPlan | None,
+        *,
+        read_only: bool,
+        is_dynamic: bool,
+    ) -> None:
+        self.tag = " ".join(first_keywords(sql, 2 if control is None or query else 1))
+        self.uses: tuple[Variable, ...] = () if query is None else query.uses
+        self.columns: Columns | None = None
+        self.called: Routine | None = None
+        self.sql, self.shape = sql, Shape(self.tag)
+        self._host, self._control, self._query = host, control, query
+        if isinstance(control, _TRANSACTION_CONTROL):
+            raise NotSupportedError(
+                "EXECUTE of transaction commands is not implemented"
+                if is_dynamic
+                else "unsupported transaction command in PL/pgSQL"
+            )
+        if isinstance(control, Copy) and control.file is None:
+            raise NotSupportedError("cannot COPY to/from client in PL/pgSQL")
+        if read_only and not isinstance(control, (Show, Fetch)):
+            raise NotSupportedError(f"{self.tag} is not allowed in a non-volatile function")
+
+    def run(self, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
+        """Return the rows, or else the number of changed rows."""
+        host, control = self._host, self._control
+        if isinstance(control, Notify):  # in this form, it can be replayed
+            host.session.coordination.call(txn, "notify", control.channel, control.payload)
+            return 0
+        shape, rows, count, _ = self._in_block(txn, partial(self._run, values))
+        self.tag, self.shape = self.tag if self._query else shape.kind, shape
+        if (columns := columns_of(shape)) != self.columns:
+            self.columns = columns
+        return max(count, 0) if rows is None else rows
+
+    def _in_block(self, txn: Transaction, work: Callable[[], Answer]) -> Answer:
+        host = self._host
+        activation, guard, block = host.stack.top, host.guard, host.session.block
+        block.locks.check_cancelled()
+        host.use_block(txn)
+        block.locks.effects += (
+            block.definitions_changed,
+            partial(host.session.settings.go_back, host.session.settings.values),
+        )
+        autocommitting = block.autocommitting
+        try:
+            block.autocommitting, activation.running = False, self.tag
+            while True:
+                try:
+                    return guard.reentered(work)
+                except DefinitionsChanged:
+                    continue
+        finally:
+            block.autocommitting, activation.running = autocommitting, None
+
+    def _run(self, values: tuple[Any, ...]) -> Answer:
+        host, session = self._host, self._host.session
+        if session.consistency.catches_up:
+            session.consistency.before_planning(self.sql)
+        if self._query is None:
+            statement = cast(Control | DdlText, session.plans.prepare(self.sql))
+        else:
+            created = session.plans.resolved(cast(Control, self._control), self.sql)
+            session.pipeline.lock_weakly(self._query.plan().table_locks)
+            parameters = self._query.with_tables(values)
+            statement = replace(cast(CreateTableAs, created), planned=self._query.plan(), parameters=parameters)
+        _refuse_outside_block(statement, self.tag)
+        active = {name: session.tables.get(name) for name in host.stack.active_tables()}
+        if isinstance(statement, Truncate):
+            _refuse_in_use(self.tag, [name for name in statement.tables if name in active])
+        answer = run_utility(session, host.database, statement)
+        _refuse_in_use(answer[0].kind, [name for name in active if session.tables.get(name) is not active[name]])
+        return answer
+
+
+def _refuse_outside_block(statement: Control | DdlText, tag: str) -> None:
+    """Refuse what takes effect outside transactions."""
+    match statement:
+        case DdlText(_, ddl) if is_concurrent(ddl):
+            what = f"{statement.tag} CONCURRENTLY"
+        case DdlText(_, CreateDatabase() | DropDatabase()):
+            what = statement.tag
+        case NoEffect() if statement.tag == "VACUUM":
+            what = tag
+        case Discard("all"):
+            what = "DISCARD ALL"
+        case AlterCluster():
+            what = "ALTER CLUSTER"
+        case Exchange():
+            what = tag
+        case _:
+            return
+    raise OperationalError(f"{what} cannot be executed from a function", sqlstate=states.ACTIVE_SQL_TRANSACTION)
+
+
+def _refuse_in_use(tag: str, tables: list[str]) -> None:
+    """A running statement would go on with the table as it was."""
+    if tables:
+        raise OperationalError(
+            f'cannot {tag} "{min(tables)}" because it is being used by active queries in this session',
+            sqlstate=states.OBJECT_IN_USE,
+        )
