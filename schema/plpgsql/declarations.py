@@ -1,0 +1,124 @@
+"""Reads the DECLARE section of a block."""
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import Error
+from exdbsql.schema.plpgsql.nodes import Label, Scope, Variable
+from exdbsql.schema.plpgsql.source import Source
+from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.types.sql_types import SqlType
+
+
+def read_declarations(source: Source) -> list[Variable]:
+    """Read up to BEGIN, and add the names to the scope. Return the variables, without aliases."""
+    reader, variables = source.reader, []
+    while reader.key != "begin":
+        if reader.accept("declare"):
+            continue
+        if reader.key == "<<":
+            raise source.error("block label must be placed before DECLARE, not after")
+        line, name = source.line, _new_name(source)
+        if reader.accept("alias", "for"):
+            variable = _aliased(source)
+        else:
+            is_cursor = reader.key in ("cursor", "scroll") or (reader.key, reader.peek()) == ("no", "scroll")
+            variable = _cursor(source, name) if is_cursor else _variable(source, name)
+            variable.line = line
+            variables.append(variable)
+        source.expect(";")
+        source.scope = source.scope.with_variable(name, variable)
+    return variables
+
+
+def read_scroll(source: Source) -> bool | None:
+    """Read ``[NO] SCROLL`` if it comes next."""
+    return False if source.reader.accept("no", "scroll") else source.reader.accept("scroll") or None
+
+
+def _new_name(source: Source) -> str:
+    reader = source.reader
+    if source.is_name() and reader.tokens[reader.at].value in source.scope.variables:
+        raise source.error_near("duplicate declaration")
+    return source.name()
+
+
+def _aliased(source: Source) -> Variable:
+    start, parts = source.reader.start, source.dotted_name()
+    found = source.scope.find(parts)
+    if found is None or found[1] < len(parts):
+        raise source.error(f'variable "{".".join(parts)}" does not exist', start, sqlstate.UNDEFINED_OBJECT)
+    return found[0]
+
+
+def _variable(source: Source, name: str) -> Variable:
+    reader = source.reader
+    is_constant = reader.accept("constant")
+    variable = Variable(name, _type(source, name), is_constant=is_constant)
+    start = reader.start
+    if reader.accept("collate"):
+        variable.collation = source.dotted_name()[-1]
+        if not (variable.type.element or variable.type).is_text:
+            message = f"collations are not supported by type {variable.type.name}"
+            raise source.error(message, start, sqlstate.DATATYPE_MISMATCH)
+        if source.check_syntax is not None:
+            source.types.check_collation(variable.collation)
+    start = reader.start
+    variable.not_null = reader.accept("not", "null")
+    if reader.accept_one_of("default", ":=", "="):
+        variable.default = source.expression(";")
+    elif variable.not_null:
+        message = f'variable "{name}" must have a default value, since it\'s declared NOT NULL'
+        raise source.error(message, start, sqlstate.NULL_VALUE_NOT_ALLOWED)
+    return variable
+
+
+def _cursor(source: Source, name: str) -> Variable:
+    reader, outer = source.reader, source.scope
+    cursor = Variable(name, source.types.named("refcursor"), scroll=read_scroll(source))
+    source.expect("cursor")
+    source.scope = Scope(outer, Label(name))
+    if reader.accept("("):
+        while not source.scope.variables or reader.accept(","):
+            argument = _new_name(source)
+            source.scope = source.scope.with_variable(argument, Variable(argument, _type(source, argument)))
+        source.expect(")")
+    if not reader.accept_one_of("for", "is"):
+        raise source.error_near()
+    cursor.arguments, cursor.query = list(source.scope.variables.values()), source.statement(";")
+    source.scope = outer
+    return cursor
+
+
+def _type(source: Source, name: str) -> SqlType:
+    reader, depth = source.reader, 0
+    first, start = reader.at, reader.start
+    if source.is_name():
+        parts = source.dotted_name()
+        if reader.accept("%", "rowtype"):
+            return source.types.of_row(parts)
+        if reader.accept("%", "type"):
+            return _type_of(source, parts)
+        reader.move_to(first)
+    while reader.key not in (";", "collate", "not", "=", ":=", "default") and (depth or reader.key not in (",", ")")):
+        if reader.key == END:
+            raise source.error_near("mismatched parentheses" if depth else "incomplete data type declaration")
+        depth += (reader.key == "(") - (reader.key == ")")
+        reader.take()
+    if reader.at == first:
+        raise source.error_near("missing data type declaration")
+    try:
+        declared = source.types.named(source.text_of(range(first, reader.at)))
+    except Error as error:
+        error.position, error.statement = start, reader.text
+        raise
+    if source.types.is_pseudo(declared):
+        raise source.error(f'variable "{name}" has pseudo-type {declared}', start, sqlstate.FEATURE_NOT_SUPPORTED)
+    return declared
+
+
+def _type_of(source: Source, parts: list[str]) -> SqlType:
+    found = source.scope.find(parts)
+    if found is not None and found[1] == len(parts):
+        return found[0].declared
+    if found is not None and (declared := dict(found[0].type.attributes or ()).get(parts[-1])):
+        return declared
+    return source.types.of_column(parts)
