@@ -339,13 +339,12 @@ class Program:
     """A parsed body.
 
     Attributes:
-        on_conflict: the option ``#variable_conflict``.
+        options: the values of ``#variable_conflict`` and ``#print_strict_params``, if they are given.
         used: the variables that a statement may read or write.
         reads_row_count: whether GET DIAGNOSTICS asks for ROW_COUNT.
     """
 
     block: Block
-    on_conflict: str
-    prints_strict_parameters: bool
+    options: Mapping[str, str]
     used: frozenset[Variable]
     reads_row_count: bool

@@ -85,7 +85,7 @@ class _Parser:
 
     def program(self) -> nodes.Program:
         source, reader = self.source, self.reader
-        options = {"variable_conflict": "error", "print_strict_params": "off"}
+        options = {}
         allowed = {
             "variable_conflict": ("error", "use_variable", "use_column"),
             "print_strict_params": ("on", "off"),
@@ -98,8 +98,7 @@ class _Parser:
         block = self._block(self._label())
         if reader.key != END:
             raise source.error_near()
-        prints = options["print_strict_params"] == "on"
-        return nodes.Program(block, options["variable_conflict"], prints, frozenset(source.used), self.reads_row_count)
+        return nodes.Program(block, options, frozenset(source.used), self.reads_row_count)
 
     @recursive
     def _body(self) -> nodes.Body:

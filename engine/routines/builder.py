@@ -1,0 +1,307 @@
+"""The Python function of a PL/pgSQL routine while it is generated: its lines, variables and expressions.
+
+Each variable is a local. One with a declared row type holds the tuple of its fields, a ``record`` holds a `Record`, and
+an array whose elements are assigned may hold a `Buffer`. An expression becomes part of the function if its types are
+known and it depends on no definition. Any other is prepared when it is first reached (`embedded`).
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.query.binder.simple_expressions import SimpleExpression
+from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.functions.conversions import shape_of
+from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, Param
+from exdbsql.engine.query.ir.plan import rewrite, walk
+from exdbsql.engine.query.parser.nesting import deeply
+from exdbsql.engine.routines import parts
+from exdbsql.engine.routines.casts import INPUTS, declared_fields, function_of, input_at
+from exdbsql.engine.routines.embedded import Expression
+from exdbsql.engine.routines.errors import fail
+from exdbsql.engine.routines.inputs import Environment, VisibleVariables, bind_simple, field_position, inputs_of
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import Error
+from exdbsql.schema.plpgsql.nodes import Reference, Sql, Variable
+from exdbsql.schema.types.catalog_types import is_vector
+from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
+from exdbsql.schema.values.record import Record
+
+_NEVER_NULL: Final = frozenset({"+", "-", "*", "/", "%", "cast", "abs"})
+"""Calls whose numeric result is NULL only if an argument is."""
+
+
+class Code(NamedTuple):
+    """The source of a value."""
+
+    source: str
+    nullable: bool = True
+
+
+@dataclass(slots=True)
+class Facts:
+    """What one pass over a body has learnt for the next. The code of a pass is valid if it has learnt nothing new.
+
+    Attributes:
+        nullable: the variables that may become NULL.
+        buffered: the arrays whose single elements are assigned.
+        bound: the expressions that can be part of the function. None marks the others.
+        is_pessimistic: whether any variable is taken to be nullable.
+    """
+
+    nullable: set[Variable] = field(default_factory=set)
+    buffered: set[Variable] = field(default_factory=set)
+    bound: dict[Sql, SimpleExpression | None] = field(default_factory=dict)
+    is_pessimistic: bool = False
+
+
+class Builder:
+    """Collects the lines of the function.
+
+    Attributes:
+        contexts: for each line, the context of an error in it.
+        context: the same for the next line.
+        is_valid: whether the lines agree with `facts`.
+    """
+
+    def __init__(self, environment: Environment, facts: Facts) -> None:
+        self.environment, self.facts = environment, facts
+        self.module = Module(Definitions(environment.casts.dictionary, {}))
+        self.lines: list[str] = []
+        self.contexts: list[str] = []
+        self.context = ""
+        self.is_valid = True
+        self._depth = 0
+        self._taken_for_not_null: set[Variable] = set()
+        self._read: set[Variable] = set()
+
+    # lines
+
+    def add(self, line: str) -> None:
+        """Append a line."""
+        self.lines.append("    " * self._depth + line)
+        self.contexts.append(self.context)
+
+    @contextmanager
+    def block(self, head: str) -> Iterator[None]:
+        """Indent the lines that are added meanwhile under `head`."""
+        self.add(f"{head}:")
+        self._depth += 1
+        count, context = len(self.lines), self.context
+        yield
+        if len(self.lines) == count:
+            self.add("pass")
+        self._depth, self.context = self._depth - 1, context
+
+    def kept(self, source: str) -> str:
+        """Compute a value now, and return the local that holds it."""
+        name = self.module.temporary()
+        self.add(f"{name} = {source}")
+        return name
+
+    def constant(self, value: Any) -> str:
+        """The source of any object."""
+        return self.module.constant(value)
+
+    def call(self, function: Callable[..., Any], *arguments: str) -> str:
+        """The source of a call."""
+        return f"{self.constant(function)}({', '.join(arguments)})"
+
+    def failure(self, state: str, message: str, hint: str | None = None) -> str:
+        """Source that raises an error."""
+        return self.call(fail, *map(self.constant, (state, message, hint)))
+
+    def required(self, value: Code, message: str) -> str:
+        """The source of a value that raises 22004 if it is NULL."""
+        if not value.nullable:
+            return value.source
+        name, failure = self.module.temporary(), self.failure(sqlstate.NULL_VALUE_NOT_ALLOWED, message)
+        return f"({failure} if ({name} := {value.source}) is None else {name})"
+
+    # variables
+
+    def local(self, variable: Variable) -> str:
+        """The identifier of a variable."""
+        return self.module.name_for(variable, variable.name)
+
+    def held(self, variable: Variable) -> Code:
+        """What the local of a variable holds."""
+        self._read.add(variable)
+        nullable = self.facts.is_pessimistic or variable in self.facts.nullable
+        if not nullable:
+            self._taken_for_not_null.add(variable)
+        return Code(self.local(variable), nullable)
+
+    def hold(self, variable: Variable, value: Code) -> None:
+        """Assign to the local of a variable."""
+        if variable.not_null:
+            message = f'null value cannot be assigned to variable "{variable.name}" declared NOT NULL'
+            value = Code(self.required(value, message), False)
+        self.note(variable, value.nullable)
+        self.add(f"{self.local(variable)} = {value.source}")
+
+    def note(self, variable: Variable, nullable: bool) -> None:
+        """Record that the local of a variable is assigned."""
+        if nullable:
+            self.facts.nullable.add(variable)
+            self.is_valid &= variable not in self._taken_for_not_null
+
+    def read(self, reference: Reference) -> Code:
+        """The value of a variable or of a declared field."""
+        variable = reference.variable
+        name, nullable = self.held(variable)
+        if variable in self.facts.buffered:
+            return Code(self.call(parts.whole, name), nullable)
+        if variable.type.attributes is None:
+            return Code(name, nullable)
+        at = field_position(*reference)
+        source = self.call(Record, name, self.constant(shape_of(variable.type))) if at is None else f"{name}[{at}]"
+        return Code(f"(None if {name} is None else {source})" if nullable else source, nullable or at is not None)
+
+    def type_of(self, target: Reference) -> SqlType | None:
+        """The type that `store` needs for a target. None asks for a `Typed` value."""
+        variable = target.variable
+        if target.field is None:
+            return variable.declared
+        at = field_position(*target)
+        return None if at is None or variable.declared is not variable.type else declared_fields(variable.type)[at]
+
+    def store(self, target: Reference, value: Code) -> None:
+        """Assign a value of the type that `type_of` gives."""
+        variable, count = target.variable, len(target.variable.type.attributes or ())
+        if target.field is None:
+            self.hold(variable, value if variable.type.attributes is None else self.fields(value))
+        elif self.type_of(target) is None:
+            self.store_part(variable, value.source, [self.constant(target.field)])
+        else:
+            (name, nullable), fields = self.held(variable), self.module.temporary()
+            self.add(
+                f"{fields} = [None] * {count} if {name} is None else [*{name}]" if nullable else f"{fields} = [*{name}]"
+            )
+            self.add(f"{fields}[{field_position(*target)}] = {value.source}")
+            self.hold(variable, Code(f"tuple({fields})", False))
+
+    def fields(self, record: Code) -> Code:
+        """The tuple of a row value."""
+        name = self.module.temporary()
+        source = f"(None if ({name} := {record.source}) is None else {name}.values)"
+        return Code(source, record.nullable)
+
+    def store_part(self, variable: Variable, typed: str, path: Sequence[str]) -> None:
+        """Assign a `Typed` value to a part of a variable whose type is found at run time."""
+        casts, whole = self.constant(self.environment.casts), Reference(variable)
+        new = self.call(parts.assigned, casts, "txn", self.constant(variable), self.read(whole).source, typed, *path)
+        self.store(whole, Code(new, not variable.is_row))
+
+    def store_element(self, variable: Variable, index: Code, value: Code) -> None:
+        """``variable[index] := value``."""
+        self.is_valid &= variable in self.facts.buffered or variable not in self._read
+        self.facts.buffered.add(variable)
+        self.hold(
+            variable, Code(self.call(parts.with_element, self.local(variable), index.source, value.source), False)
+        )
+
+    # expressions
+
+    def inputs(self, sql: Sql) -> str:
+        """The source of the tuple that embedded SQL gets."""
+        return tuple_of([self.read(one).source for one in inputs_of(sql)])
+
+    def value(self, sql: Sql, declared: SqlType | None) -> Code:
+        """The value of an expression, converted to a type. The type None gives it as `Typed`."""
+        return self._expression(sql, declared, "value")
+
+    def condition(self, sql: Sql) -> str:
+        """Source that is truthy exactly if an expression is true."""
+        return self._expression(sql, BOOLEAN, "true").source
+
+    def converted(self, value: Code, source: SqlType, declared: SqlType | None) -> Code:
+        """Convert the value of a local."""
+        return self.code(
+            self.environment.casts.expression(input_at(0, source, value.nullable), declared), [value.source]
+        )
+
+    def known(self, sql: Sql) -> Expr | None:
+        """An expression as it was bound, if it is part of the function."""
+        simple = self._bound(sql, None)
+        return simple and simple.expr
+
+    def _bound(self, sql: Sql, declared: SqlType | None) -> SimpleExpression | None:
+        if sql not in self.facts.bound:
+            self.facts.bound[sql] = None
+            if not any(one.variable.is_dynamic for one in sql.mentions):
+                environment = self.environment
+                variables = VisibleVariables(sql, environment.on_conflict)
+                with suppress(Error):  # It is an error only if the expression is reached.
+                    simple, is_independent = bind_simple(sql, variables, environment.host.names(), declared)
+                    if simple is not None and is_independent and (simple.uses or not _divides(simple.expr)):
+                        self.facts.bound[sql] = simple
+        return self.facts.bound[sql]
+
+    def _expression(self, sql: Sql, declared: SqlType | None, mode: str) -> Code:
+        simple = self._bound(sql, declared)
+        if simple is None:
+            site = Expression(self.environment, sql, declared)
+            return Code(f"{self.constant(site)}.run(txn, {self.inputs(sql)})", declared is not None)
+        inputs = inputs_of(sql)
+        references = [inputs[variable.key.position] for variable in simple.uses]
+        sources: list[str] = []
+
+        def input_of(value: Code, kind: SqlType | None) -> Expr:
+            sources.append(value.source)
+            return input_at(len(sources) - 1, kind, value.nullable)
+
+        def from_locals(expr: Expr) -> Expr | None:
+            match expr:
+                case Param():
+                    return input_of(self.read(references[expr.slot]), expr.type)
+                case Call(name="subscript", args=(Param() as array, index)) if _is_plain_array(array.type):
+                    reference = references[array.slot]
+                    if reference.variable in self.facts.buffered:
+                        args = input_of(self.held(reference.variable), array.type), rewrite(index, from_locals)
+                        return replace(
+                            expr, template="element({0}, {1})", args=args, names=(("element", parts.element),)
+                        )
+                case Call(strict=True) if expr.name in _NEVER_NULL and expr.known_type.is_numeric:
+                    args = rewrite(expr.args, from_locals)
+                    if all(arg.known_type.is_numeric for arg in args):
+                        return replace(expr, args=args, nullable=any(arg.nullable for arg in args))
+                    return replace(expr, args=args)
+                case Compare():
+                    left, right = rewrite((expr.left, expr.right), from_locals)
+                    return replace(expr, left=left, right=right, nullable=left.nullable or right.nullable)
+            return None
+
+        def generated() -> Code:
+            return self.code(
+                self.environment.casts.expression(rewrite(simple.expr, from_locals), declared), sources, mode
+            )
+
+        return deeply(generated)
+
+    def code(self, expr: Expr, sources: Sequence[str], mode: str = "value") -> Code:
+        """One Python expression. Code that needs lines of its own becomes a separate function."""
+        module = self.module
+        frame = Frame(module, module.root.lines, {}, {(INPUTS, at): source for at, source in enumerate(sources)})
+        source = getattr(RowsCompiler(module).streams.expressions(frame), mode)(expr)
+        if module.root.lines or module.clocks:
+            for made in (module.root.lines, module.clocks, module.hoisted):
+                made.clear()
+            source = self.call(function_of(expr, self.environment.casts.dictionary), "txn", tuple_of(sources))
+        return Code(source, expr.nullable)
+
+
+def tuple_of(sources: Sequence[str]) -> str:
+    """The source of a tuple."""
+    return f"({''.join(f'{source}, ' for source in sources)})"
+
+
+def _divides(expr: Expr) -> bool:
+    return any(isinstance(part, Call) and part.name in ("/", "%") for part in walk(expr))
+
+
+def _is_plain_array(kind: SqlType | None) -> bool:
+    return kind is not None and kind.is_array and not is_vector(kind)

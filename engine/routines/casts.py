@@ -1,0 +1,148 @@
+"""Converts values as PL/pgSQL assigns them: by an assignment cast if there is one, and otherwise through their text."""
+
+from collections.abc import Callable, Sequence
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.binder import domain_casts
+from exdbsql.engine.query.codegen.function import compile_function
+from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, shape_of
+from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null
+from exdbsql.engine.txn.routine_host import Columns
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.values.record import Record
+
+INPUTS: Final = 0
+"""The relation whose columns are the inputs of an expression."""
+
+Typed = tuple[Any, SqlType]
+"""A value whose type is known only at run time."""
+RowFunction = Callable[[Transaction, Row], Any]
+
+
+def input_at(position: int, kind: SqlType | None, nullable: bool = True) -> Column:
+    """An input of an expression."""
+    return Column(kind, nullable, INPUTS, position, "")
+
+
+def function_of(expr: Expr, dictionary: Dictionary) -> RowFunction:
+    """Compile an expression to a function of the transaction and its inputs."""
+    module = Module(Definitions(dictionary, {}))
+    source = RowsCompiler(module).streams.expressions(Frame(module, module.root.lines, {INPUTS: "row"})).value(expr)
+    module.numeric = False  # The routine has entered the decimal context.
+    return compile_function(module, ["txn", "row"], source)
+
+
+def declared_fields(row_type: SqlType) -> list[SqlType]:
+    """The types of the fields of a row type, with their domains."""
+    if isinstance(row_type, Composite):
+        return [member.domain or member.type for member in row_type.members]
+    return [kind for _, kind in row_type.attributes or ()]
+
+
+class Casts:
+    """The conversions of one routine. The target None gives the value as `Typed`."""
+
+    def __init__(self, dictionary: Dictionary) -> None:
+        self.dictionary = dictionary
+        self._of_values: dict[tuple[SqlType, SqlType | None], RowFunction | None] = {}
+
+    def expression(self, value: Expr, declared: SqlType | None) -> Expr:
+        """The converted expression, or `value` itself if it needs no conversion."""
+        source = value.type or TEXT
+        if declared is None:
+            return Call(TEXT, False, "typed", "({0}, kind)", (value,), strict=False, names=(("kind", source),))
+        target, domain = base_and_domain(declared)
+        if source.is_record and target.is_record:
+            if target.attributes is not None and source != target:
+                names = (("converted", RowCast(self, declared_fields(target), target).record),)
+                value = Call(target, value.nullable, "cast", "converted(txn, {0})", (value,), names=names)
+        elif source != target:
+            if not (source.is_text or can_assign(source, target)):
+                value = Call(TEXT, value.nullable, "cast", "text({0})", (value,), names=(("text", source.format),))
+            value = convert(value, target)
+            value = value if target == target.unconstrained else apply_modifiers(value, target, explicit=False)
+        return value if domain is None else domain_casts.checked(self.dictionary, domain, value)
+
+    def function(self, source: SqlType, declared: SqlType | None) -> RowFunction | None:
+        """The function that converts the only field of a row, or None if nothing changes."""
+        key = source, declared
+        if key not in self._of_values:
+            given = input_at(0, source)
+            converted = self.expression(given, declared)
+            self._of_values[key] = None if converted is given else function_of(converted, self.dictionary)
+        return self._of_values[key]
+
+    def value(self, txn: Transaction, typed: Typed, declared: SqlType) -> Any:
+        """Convert one value."""
+        function = self.function(typed[1], declared)
+        return typed[0] if function is None else function(txn, (typed[0],))
+
+
+class RowCast:
+    """Converts rows to a list of types, by position. Missing fields are NULL, and extra fields are dropped.
+
+    Args:
+        casts: those of the routine.
+        targets: the types of the result's fields.
+        row_type: the type of the result of `record`.
+        mismatch: if given, the rows must have the types of `targets` already. It is the message of the error.
+    """
+
+    def __init__(
+        self, casts: Casts, targets: Sequence[SqlType | None], row_type: SqlType | None = None, mismatch: str = ""
+    ) -> None:
+        self._casts, self._targets, self._mismatch = casts, targets, mismatch
+        self._shape = shape_of(row_type or TEXT)
+        self._latest: tuple[Columns | None, RowFunction | None] = None, None
+
+    def function(self, columns: Columns) -> RowFunction | None:
+        """The function for rows with these columns, or None if they need no change."""
+        known, function = self._latest
+        if columns is not known:
+            function = function if columns == known else self._compiled(columns)
+            self._latest = columns, function
+        return function
+
+    def rows(self, txn: Transaction, columns: Columns, rows: list[Row]) -> list[Row]:
+        """Convert all rows."""
+        function = self.function(columns)
+        return rows if function is None else [function(txn, row) for row in rows]
+
+    def record(self, txn: Transaction, record: Record) -> Record:
+        """Convert a row value."""
+        function = self.function(record.shape.attributes)
+        return Record(record.values if function is None else function(txn, record.values), self._shape)
+
+    def _compiled(self, columns: Columns) -> RowFunction | None:
+        given: list[Expr] = [input_at(at, kind) for at, (_, kind) in enumerate(columns)]
+        if self._mismatch:
+            self._check([kind for _, kind in columns])
+        padded = given + [null(base_and_domain(target or TEXT)[0]) for target in self._targets[len(given) :]]
+        fields = [self._casts.expression(value, target) for value, target in zip(padded, self._targets, strict=False)]
+        if fields == given:
+            return None
+        template = f"({''.join(f'{{{at}}}, ' for at in range(len(fields)))})"
+        return function_of(Call(TEXT, False, "row", template, tuple(fields), strict=False), self._casts.dictionary)
+
+    def _check(self, given: Sequence[SqlType]) -> None:
+        wanted = [base_and_domain(target or TEXT)[0] for target in self._targets]
+        details = [
+            f"Returned type {one} does not match expected type {other} in column {number}."
+            for number, (one, other) in enumerate(zip(given, wanted, strict=False), 1)
+            if one.name != other.name
+        ]
+        if len(given) != len(wanted):
+            counts = f"({len(given)}) does not match expected column count ({len(wanted)})"
+            details.append(f"Number of returned columns {counts}.")
+        if details:
+            raise ProgrammingError(self._mismatch, sqlstate=sqlstate.DATATYPE_MISMATCH, detail=details[0])

@@ -1,0 +1,58 @@
+"""Resolves the types in the declarations of a PL/pgSQL body."""
+
+from collections.abc import Sequence
+
+from exdbsql.engine.query.binder.casts import declared_type
+from exdbsql.engine.query.binder.row_types import completed
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.row_types import find_type
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.syntax.parse import Placeholders, read_whole
+from exdbsql.schema.syntax.reader import Reader
+from exdbsql.schema.syntax.type_names import read_type_name
+from exdbsql.schema.types import pseudo_types
+from exdbsql.schema.types.collations import COLLATION_HINT, is_collation
+from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.sql_types import RECORD, SqlType
+
+
+class DeclaredTypes:
+    """Implements :class:`exdbsql.schema.plpgsql.source.Types`."""
+
+    def __init__(self, names: Names) -> None:
+        self._names = names
+
+    def named(self, text: str) -> SqlType:
+        node = read_whole(Reader(text), read_type_name)
+        context = StatementContext(text, self._names.dictionary, Placeholders(), ())
+        context.names = self._names
+        try:
+            return declared_type(context, node)
+        except (ProgrammingError, NotSupportedError):
+            return pseudo_types.parse_routine_type(text, self._names.types)
+
+    def of_row(self, parts: Sequence[str]) -> Composite:
+        names = self._names
+        found = find_type(names.dictionary, names.relation(parts)) or names.dictionary.types.get(names.type(parts))
+        row = found and completed(names.dictionary, found)
+        if not isinstance(row, Composite):
+            raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+        return row
+
+    def of_column(self, parts: Sequence[str]) -> SqlType:
+        if len(parts) == 1:
+            raise ProgrammingError(f'variable "{parts[0]}" does not exist', sqlstate=sqlstate.SYNTAX_ERROR)
+        for member in self.of_row(parts[:-1]).members:
+            if member.name == parts[-1]:
+                return member.domain or member.type
+        message = f'column "{parts[-1]}" of relation "{parts[-2]}" does not exist'
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+
+    def is_pseudo(self, declared: SqlType) -> bool:
+        return declared != RECORD and pseudo_types.is_pseudo(declared)
+
+    def check_collation(self, name: str) -> None:
+        if not is_collation(name):
+            raise NotSupportedError(f'the collation "{name}" is not supported', hint=COLLATION_HINT)

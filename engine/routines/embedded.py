@@ -1,0 +1,218 @@
+"""Runs the SQL that a PL/pgSQL routine embeds. Each piece is prepared when it is first reached.
+
+The types of most variables are fixed. A ``record`` can change its shape, so SQL that names one is prepared once for
+each shape.
+"""
+
+from collections.abc import Callable, Sequence
+from operator import itemgetter
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.ir.expressions import Call, Expr, Param
+from exdbsql.engine.query.ir.plan import rewrite
+from exdbsql.engine.routines.casts import RowFunction, function_of, input_at
+from exdbsql.engine.routines.errors import add_context, fail
+from exdbsql.engine.routines.inputs import Environment, Key, Parameters, VisibleVariables, bind_simple, inputs_of
+from exdbsql.engine.routines.results import Finish, SingleValue
+from exdbsql.engine.txn.routine_host import Variable, Variables
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.statements import first_keywords, split_statements
+from exdbsql.schema.errors import Error
+from exdbsql.schema.plpgsql.nodes import Sql
+from exdbsql.schema.plpgsql.source import SELECT
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.record import Shape
+
+_MAX_PREPARED: Final = 32
+
+
+class Embedded:
+    """A statement. ``run(txn, inputs)`` returns what `finish` makes of its outcome.
+
+    Without `finish` it is not run. The result is then the prepared statement with its values.
+    """
+
+    def __init__(self, environment: Environment, sql: Sql, finish: Finish | None) -> None:
+        self._environment, self._sql, self._finish = environment, sql, finish
+        self._records = [at for at, one in enumerate(inputs_of(sql)) if one.variable.is_dynamic]
+        self._by_shapes: dict[tuple[Shape | None, ...], RowFunction] = {}
+        self.run: RowFunction = self._select
+
+    def _select(self, txn: Transaction, inputs: Row) -> Any:
+        shapes = tuple(None if inputs[at] is None else inputs[at].shape for at in self._records)
+        function = self._by_shapes.get(shapes)
+        if function is None:
+            try:
+                function = self._prepared(VisibleVariables(self._sql, self._environment.on_conflict, shapes))
+            except Error as error:
+                _attribute(error, self._sql.text, self._sql.shown)
+                raise
+            _keep(self._by_shapes, shapes, function)
+        self.run = function
+        for at, shape in zip(self._records, shapes, strict=True):
+            self.run = _guarded(self.run, at, shape, self._select)
+        return function(txn, inputs)
+
+    def _prepared(self, variables: VisibleVariables) -> RowFunction:
+        return _statement(self._environment, self._sql.text, variables, self._sql.shown, self._finish)
+
+
+class Expression(Embedded):
+    """An expression that is not part of the routine's own code. The type None gives its value as `Typed`."""
+
+    def __init__(self, environment: Environment, sql: Sql, declared: SqlType | None) -> None:
+        super().__init__(environment, sql, SingleValue(environment.casts, declared))
+        self._declared = declared
+
+    def _prepared(self, variables: VisibleVariables) -> RowFunction:
+        environment, sql = self._environment, self._sql
+        try:
+            simple, is_independent = bind_simple(sql, variables, environment.host.names(), self._declared)
+        except Error as error:
+            if error.sqlstate != sqlstate.UNDEFINED_FUNCTION:  # The session also knows the functions in Python.
+                raise
+            simple, is_independent = None, False
+        if simple is None or not is_independent:
+            return _statement(environment, sql.text, variables, sql.shown if simple is None else "", self._finish)
+        keys: list[Key] = [variable.key for variable in simple.uses]
+
+        def from_inputs(expr: Expr) -> Expr | None:
+            if not isinstance(expr, Param):
+                return None
+            position, field, _ = keys[expr.slot]
+            if field is None:
+                return input_at(position, expr.type)
+            return Call(expr.type, True, "field", f"{{0}}.values[{field}]", (input_at(position, expr.type, False),))
+
+        value = environment.casts.expression(rewrite(simple.expr, from_inputs), self._declared)
+        function = function_of(value, environment.casts.dictionary)
+        return function if keys else _with_context(function, sql.shown)
+
+
+class Dynamic:
+    """EXECUTE. The inputs of `run` are the text, and then the `Typed` values after USING."""
+
+    def __init__(self, environment: Environment, finish: Finish | None, may_have_several: bool) -> None:
+        self._environment, self._finish, self._may_have_several = environment, finish, may_have_several
+        self._prepared: dict[tuple[Any, ...], RowFunction] = {}
+
+    def run(self, txn: Transaction, inputs: Row) -> Any:
+        """As ``Embedded.run``."""
+        text, using = inputs[0], inputs[1:]
+        if text is None:
+            fail(sqlstate.NULL_VALUE_NOT_ALLOWED, "query string argument of EXECUTE is null")
+        values, types = tuple(value for value, _ in using), tuple(kind for _, kind in using)
+        function = self._prepared.get((text, types))
+        if function is None:
+            try:
+                parts = [part.text for part in split_statements(text)]
+            except Error as error:
+                _attribute(error, text, "")
+                raise
+            if len(parts) != 1 and not self._may_have_several:
+                fail(sqlstate.INVALID_CURSOR_DEFINITION, "cannot open multi-query plan as cursor")
+            if not parts:
+                assert self._finish is not None
+                return self._finish(txn, None, 0, ())
+            for part in parts[:-1]:
+                self._prepare(part, text, types, lambda *_: None)(txn, values)
+            function = self._prepare(parts[-1], text, types, self._finish)
+            if len(parts) == 1:
+                _keep(self._prepared, (text, types), function)
+        return function(txn, values)
+
+    def _prepare(self, part: str, text: str, types: Sequence[SqlType], finish: Finish | None) -> RowFunction:
+        shown = f'SQL statement "{text}"'
+        try:
+            function = (
+                None if _is_select_into(part) else _statement(self._environment, part, Parameters(types), shown, finish)
+            )
+        except Error as error:
+            _attribute(error, part, shown)
+            raise
+        if function is None:
+            hint = "You might want to use EXECUTE ... INTO or EXECUTE CREATE TABLE ... AS instead."
+            fail(sqlstate.FEATURE_NOT_SUPPORTED, "EXECUTE of SELECT ... INTO is not implemented", hint)
+        return function
+
+
+def _statement(
+    environment: Environment, text: str, variables: Variables, shown: str, finish: Finish | None
+) -> RowFunction:
+    is_dynamic = isinstance(variables, Parameters)
+    statement = environment.host.prepare(text, variables, read_only=environment.is_read_only, is_dynamic=is_dynamic)
+    uses, pick = statement.uses, _picker(statement.uses)
+
+    def run_embedded(txn: Transaction, inputs: Row) -> Any:  # `call_stack` knows this name, and `shown`.
+        nonlocal uses, pick
+        if statement.uses is not uses:
+            uses, pick = statement.uses, _picker(statement.uses)
+        values = pick(inputs)
+        if finish is None:
+            return statement, values
+        try:
+            outcome = statement.run(txn, values)
+        except Error as error:
+            _attribute(error, text, shown)
+            raise
+        return finish(txn, statement, outcome, values)
+
+    return run_embedded
+
+
+def _picker(uses: Sequence[Variable]) -> Callable[[Row], Row]:
+    """The function that selects the values of a statement from its inputs."""
+    keys: list[Key] = [variable.key for variable in uses]
+    if any(key.field is not None for key in keys):
+        return lambda inputs: tuple([inputs[at] if i is None else inputs[at].values[i] for at, i, _ in keys])
+    if len(keys) > 1:
+        return itemgetter(*(key.position for key in keys))
+    return itemgetter(slice(keys[0].position, keys[0].position + 1) if keys else slice(0))
+
+
+def _guarded(function: RowFunction, at: int, shape: Shape | None, otherwise: RowFunction) -> RowFunction:
+    def run(txn: Transaction, inputs: Row) -> Any:
+        record = inputs[at]
+        return (function if (None if record is None else record.shape) is shape else otherwise)(txn, inputs)
+
+    return run
+
+
+def _with_context(function: RowFunction, shown: str) -> RowFunction:
+    """PostgreSQL computes a constant expression while it plans, so its errors name the expression."""
+
+    def run(txn: Transaction, inputs: Row) -> Any:
+        try:
+            return function(txn, inputs)
+        except Error as error:
+            add_context(error, shown)
+            raise
+
+    return run
+
+
+def _attribute(error: Error, text: str, shown: str) -> None:
+    """Make an error refer to embedded SQL. Its position must not be taken for one in the client's statement."""
+    if error.position is None:
+        add_context(error, shown)
+        return
+    skipped = 0 if shown.startswith("SQL statement") or not text.startswith(SELECT) else len(SELECT)
+    error.internal_query, error.internal_position = text[skipped:], max(error.position - skipped, 0)
+    error.position = error.statement = None
+
+
+def _keep(prepared: dict[Any, RowFunction], key: object, function: RowFunction) -> None:
+    if len(prepared) >= _MAX_PREPARED:
+        prepared.clear()
+    prepared[key] = function
+
+
+def _is_select_into(text: str) -> bool:
+    if "into" not in text.lower() or first_keywords(text, 1) != ("SELECT",):
+        return False
+    tree = parse_statement(text, in_routine=True).tree
+    return isinstance(tree, syntax.Select) and tree.into is not None

@@ -1,0 +1,131 @@
+"""Gives embedded SQL the variables that it names, and binds the expressions that need no statement."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from exdbsql.engine.query.binder.simple_expressions import SimpleExpression, bind_expression
+from exdbsql.engine.routines.casts import Casts
+from exdbsql.engine.txn.routine_host import RoutineHost, Variable
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.search_path import ALL_NAMES, Names, looked_up
+from exdbsql.schema.plpgsql import nodes
+from exdbsql.schema.plpgsql.nodes import Reference
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.sql_types import RECORD, SqlType, record_of
+from exdbsql.schema.values.record import Shape
+
+
+@dataclass(frozen=True, slots=True)
+class Environment:
+    """What the statements of one compiled routine share."""
+
+    host: RoutineHost
+    casts: Casts
+    program: nodes.Program
+    is_read_only: bool
+    on_conflict: str
+    prints_strict_parameters: bool
+
+
+class Key(NamedTuple):
+    """Locates a value: one of the inputs, or a `field` of an input that is a ``record``. `name` is for messages."""
+
+    position: int
+    field: int | None
+    name: str
+
+
+def field_position(variable: nodes.Variable, name: str | None) -> int | None:
+    """The position of a field that a variable has by its declaration."""
+    names = [attribute for attribute, _ in variable.type.attributes or ()]
+    return names.index(name) if name in names else None
+
+
+def inputs_of(sql: nodes.Sql) -> list[Reference]:
+    """What the routine passes to embedded SQL. Declared fields are passed singly."""
+    inputs = (one if field_position(*one) is not None else Reference(one.variable) for one in sql.mentions)
+    return list(dict.fromkeys(inputs))
+
+
+def unassigned(name: str) -> OperationalError:
+    """The error for a field of a ``record`` that has no value."""
+    return OperationalError(
+        f'record "{name}" is not assigned yet',
+        sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
+        detail="The tuple structure of a not-yet-assigned record is indeterminate.",
+    )
+
+
+class VisibleVariables:
+    """The `Variables` of embedded SQL. `shapes` has the current shape of each ``record`` among its inputs."""
+
+    def __init__(self, sql: nodes.Sql, on_conflict: str, shapes: Sequence[Shape | None] = ()) -> None:
+        self.on_conflict = on_conflict
+        self._scope, inputs = sql.scope, inputs_of(sql)
+        self._positions = {one: at for at, one in enumerate(inputs)}
+        self._shapes = dict(zip((one.variable for one in inputs if one.variable.is_dynamic), shapes, strict=True))
+
+    def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
+        found = self._scope.find(parts)
+        if found is None:
+            return None
+        variable, count = found
+        name = parts[count] if count < len(parts) else None
+        if (at := field_position(variable, name)) is not None:
+            key = Key(self._positions[Reference(variable, name)], None, f"{variable.name}.{name}")
+            return Variable(key, (variable.type.attributes or ())[at][1]), count + 1
+        position, kind = self._positions.get(Reference(variable)), variable.type
+        if position is None:
+            return None
+        if (shape := self._shapes.get(variable)) is not None:
+            if name in shape.names:
+                at = shape.names.index(name)
+                return Variable(Key(position, at, f"{variable.name}.{name}"), shape.types[at]), count + 1
+            kind = shape.composite or record_of(shape.attributes)
+        elif variable.is_dynamic and name is not None:
+            raise unassigned(variable.name)
+        return Variable(Key(position, None, variable.name), kind), count
+
+    def numbered(self, number: int) -> Variable | None:
+        found = self.named([f"${number}"])
+        return found and found[0]
+
+
+class Parameters:
+    """The `Variables` of EXECUTE, which are the values after USING."""
+
+    on_conflict = "error"
+
+    def __init__(self, types: Sequence[SqlType]) -> None:
+        self._types = types
+
+    def named(self, parts: Sequence[str]) -> None:
+        return None
+
+    def numbered(self, number: int) -> Variable | None:
+        is_given = 0 < number <= len(self._types)
+        return Variable(Key(number - 1, None, f"${number}"), self._types[number - 1]) if is_given else None
+
+
+def bind_simple(
+    sql: nodes.Sql, variables: VisibleVariables, names: Names, declared: SqlType | None
+) -> tuple[SimpleExpression | None, bool]:
+    """Bind an expression that reads no table. An untyped literal gets the type `declared`.
+
+    The second result says whether the expression is independent of the dictionary. Only then may its code be kept
+    outside the statement pipeline, which checks privileges and follows DDL.
+    """
+    target = declared and base_and_domain(declared)[0].unconstrained
+    needed: set[str] = set()
+    token = looked_up.set(needed)
+    try:
+        simple = bind_expression(sql.text, variables, names, None, None if target == RECORD else target)
+    finally:
+        looked_up.reset(token)
+    known = names.dictionary
+    depends = any(
+        name == ALL_NAMES or name in known.routines or name in known.types or names.is_relation(name) for name in needed
+    )
+    return simple, simple is not None and not depends and not simple.context.requirements

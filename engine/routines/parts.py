@@ -1,0 +1,147 @@
+"""Reads and assigns the parts of values: fields, elements, slices and the members of documents."""
+
+from collections.abc import Sequence
+from itertools import takewhile
+from typing import Any, NamedTuple
+
+from exdbsql.engine.query.functions.conversions import shape_of
+from exdbsql.engine.query.library.array_blocks import assigned_block, assigned_cell
+from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice, element_at
+from exdbsql.engine.query.library.jsonb_subscripts import assigned_member
+from exdbsql.engine.routines.casts import Casts, Typed, declared_fields
+from exdbsql.engine.routines.errors import fail
+from exdbsql.engine.routines.inputs import unassigned
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate
+from exdbsql.schema.plpgsql.nodes import Variable
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.sql_types import INTEGER, JSONB, SqlType, record_of
+from exdbsql.schema.types.value_size import checked_array
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.record import Record
+
+
+class Bounds(NamedTuple):
+    """The values of a subscript."""
+
+    lower: Typed | None
+    upper: Typed | None
+    is_slice: bool
+
+
+class Buffer(list[Any]):
+    """The elements of a one-dimensional array that a variable changes in place. No other code gets this object.
+
+    Attributes:
+        array: the same elements as an immutable value, if that has been needed since the last change.
+    """
+
+    __slots__ = ("array",)
+    array: Array | None
+
+
+def whole(held: Buffer | Array | None) -> Array | None:
+    """The value of an array variable."""
+    if not isinstance(held, Buffer):
+        return held
+    if held.array is None:
+        held.array = checked_array(tuple(held))
+    return held.array
+
+
+def element(held: Any, index: int | None) -> Any:
+    """``variable[index]``."""
+    if type(held) is not Buffer:
+        return element_at(held, index)
+    return held[index - 1] if index is not None and 0 < index <= len(held) else None
+
+
+def with_element(held: Any, index: int | None, value: Any) -> Buffer:
+    """``variable[index] := value``, in constant time from the second assignment on."""
+    if type(held) is Buffer and index is not None and 0 < index <= len(held) + 1:
+        if index > len(held):
+            held.append(value)
+        else:
+            held[index - 1] = value
+        held.array = None
+        return held
+    array = assigned_element(whole(held), index, value)
+    buffer = Buffer(array.elements)
+    buffer.array = array
+    return buffer
+
+
+def assigned(casts: Casts, txn: Transaction, variable: Variable, old: Any, value: Typed, *path: str | Bounds) -> Any:
+    """The value of a variable after an assignment to the part at `path`."""
+
+    def replaced(old: Any, declared: SqlType, name: str, path: Sequence[str | Bounds]) -> Any:
+        if not path:
+            return casts.value(txn, value, declared)
+        kind = base_and_domain(declared)[0]
+        new = with_field(old, kind, name, path) if isinstance(path[0], str) else with_part(old, kind, name, path)
+        return new if kind is declared else casts.value(txn, (new, kind), declared)
+
+    def with_field(old: Record | None, kind: SqlType, name: str, path: Sequence[Any]) -> Record:
+        if not kind.is_record:
+            message = f'cannot assign to field "{path[0]}" of column "{name}" because its type {kind.name}'
+            fail(sqlstate.DATATYPE_MISMATCH, f"{message} is not a composite type")
+        if old is None and kind.attributes is None:
+            raise unassigned(name)
+        shape = shape_of(kind) if old is None else old.shape
+        if path[0] not in shape.names:
+            fail(sqlstate.UNDEFINED_COLUMN, f'record "{name}" has no field "{path[0]}"')
+        at, fields = shape.names.index(path[0]), list((None,) * len(shape.names) if old is None else old.values)
+        declared = declared_fields(shape.composite or record_of(shape.attributes))[at]
+        fields[at] = replaced(fields[at], declared, path[0], path[1:])
+        return Record(tuple(fields), shape)
+
+    def with_part(old: Any, kind: SqlType, name: str, path: Sequence[Any]) -> Any:
+        subscripts = list(takewhile(lambda step: isinstance(step, Bounds), path))
+        rest, has_slice = path[len(subscripts) :], any(one.is_slice for one in subscripts)
+        if kind == JSONB:
+            if has_slice:
+                fail(sqlstate.DATATYPE_MISMATCH, "jsonb subscript does not support slices")
+            return assigned_member(old, replaced(None, kind, name, rest), *map(_key, subscripts))
+        if kind.element is None:
+            message = f"cannot subscript type {kind.name} because it does not support subscripting"
+            fail(sqlstate.DATATYPE_MISMATCH, message)
+        if has_slice:
+            new = replaced(None, kind, name, rest)
+            ends = [end for one in subscripts for end in (index(one.lower) if one.is_slice else 1, index(one.upper))]
+            return assigned_slice(old, ends[0], ends[1], new) if len(ends) == 2 else assigned_block(old, new, *ends)
+        indexes = [index(one.upper) for one in subscripts]
+        new = replaced(element_at(old, *indexes), kind.element, name, rest)
+        return assigned_element(old, indexes[0], new) if len(indexes) == 1 else assigned_cell(old, new, *indexes)
+
+    def index(bound: Typed | None) -> Any:
+        return -1 if bound is None else casts.value(txn, bound, INTEGER)
+
+    return replaced(old, variable.declared, variable.name, path)
+
+
+def _key(subscript: Bounds) -> Any:
+    assert subscript.upper is not None
+    key, kind = subscript.upper
+    if not (kind.is_text or kind.is_integer):
+        fail(sqlstate.DATATYPE_MISMATCH, f"subscript type {kind.name} is not supported")
+    return key
+
+
+def items(casts: Casts, txn: Transaction, typed: Typed, depth: int, declared: SqlType | None) -> list[Any]:
+    """The elements or slices that FOREACH assigns to a target of the type `declared`."""
+    array, kind = typed
+    if array is None:
+        fail(sqlstate.NULL_VALUE_NOT_ALLOWED, "FOREACH expression must not be null")
+    if kind.element is None:
+        fail(sqlstate.DATATYPE_MISMATCH, f"FOREACH expression must yield an array, not type {kind.name}")
+    if depth > len(array.dimensions):
+        message = f"slice dimension ({depth}) is out of the valid range 0..{len(array.dimensions)}"
+        fail(sqlstate.ARRAY_SUBSCRIPT_ERROR, message)
+    if declared is not None and base_and_domain(declared)[0].is_array != (depth > 0):
+        what = "... SLICE loop variable must be" if depth else "loop variable must not be"
+        fail(sqlstate.DATATYPE_MISMATCH, f"FOREACH {what} of an array type")
+    values = [array] if array else []
+    for _ in range(len(array.dimensions) - depth):
+        values = [inner for outer in values for inner in outer.elements]
+    function = casts.function(kind if depth else kind.element, declared)
+    return values if function is None else [function(txn, (value,)) for value in values]

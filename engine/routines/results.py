@@ -1,0 +1,197 @@
+"""Turns the outcomes of embedded statements into the values of variables and of the routine's result."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.functions.conversions import shape_of
+from exdbsql.engine.routines.casts import Casts, RowCast, Typed, declared_fields
+from exdbsql.engine.routines.errors import fail
+from exdbsql.engine.txn.routine_host import Columns, NestedStatement, RoutineHost
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_text
+from exdbsql.schema.errors import raised_error
+from exdbsql.schema.plpgsql import nodes
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.record import Record, Shape
+
+Outcome = list[Row] | int
+Finish = Callable[[Transaction, Any, Any, Row], Any]
+"""``finish(txn, statement, outcome, values)``. The statement is None after EXECUTE of an empty text."""
+
+
+def counted(txn: Transaction, statement: NestedStatement | None, outcome: Outcome, values: Row) -> int:
+    """The number of rows, which are discarded."""
+    return max(outcome, 0) if isinstance(outcome, int) else len(outcome)
+
+
+def changed(txn: Transaction, statement: NestedStatement, outcome: Outcome, values: Row) -> int:
+    """The number of rows of a statement that must return none."""
+    if type(outcome) is not int:
+        hint = "If you want to discard the results of a SELECT, use PERFORM instead."
+        message = "query has no destination for result data"
+        fail(sqlstate.SYNTAX_ERROR, message, hint if statement.tag == "SELECT" else None)
+    return max(0, outcome)
+
+
+def _columns(statement: NestedStatement) -> Columns:
+    if statement.columns is None:
+        fail(sqlstate.INVALID_CURSOR_DEFINITION, f"cannot open {statement.tag} query as cursor")
+    return statement.columns
+
+
+class SingleValue:
+    """The value of an expression."""
+
+    def __init__(self, casts: Casts, declared: SqlType | None) -> None:
+        self._cast = RowCast(casts, [declared])
+
+    def __call__(self, txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> Any:
+        columns = _columns(statement)
+        if len(columns) != 1:
+            fail(sqlstate.SYNTAX_ERROR, f"query returned {len(columns)} columns")
+        if len(rows) > 1:
+            fail(sqlstate.CARDINALITY_VIOLATION, "query returned more than one row")
+        row, function = rows[0] if rows else (None,), self._cast.function(columns)
+        return (row if function is None else function(txn, row))[0]
+
+
+class Targets:
+    """Converts rows for the targets of INTO or FOR. With the types None, each row becomes a `Record`."""
+
+    def __init__(self, casts: Casts, types: Sequence[SqlType | None] | None) -> None:
+        self._cast = None if types is None else RowCast(casts, types)
+        self._shape = Shape(())
+
+    def first(self, txn: Transaction, columns: Columns, rows: list[Row]) -> tuple[int, Any]:
+        """The number of rows and the first row. Without rows, all its fields are NULL."""
+        row = rows[0] if rows else (None,) * len(columns)
+        if self._cast is None:
+            return len(rows), Record(row, self._shape_of(columns))
+        function = self._cast.function(columns)
+        return len(rows), row if function is None else function(txn, row)
+
+    def each(self, txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> tuple[int, Any]:
+        """The number of rows and an iterable of them. Without rows, the second result is that of `first`."""
+        columns = _columns(statement)
+        if not rows:
+            return self.first(txn, columns, rows)
+        if self._cast is None:
+            shape = self._shape_of(columns)
+            return len(rows), (Record(row, shape) for row in rows)
+        function = self._cast.function(columns)
+        return len(rows), rows if function is None else (function(txn, row) for row in rows)
+
+    def _shape_of(self, columns: Columns) -> Shape:
+        shape = self._shape
+        if columns is not shape.attributes and columns != shape.attributes:
+            shape = self._shape = Shape(columns)
+        return shape
+
+
+def into(targets: Targets, node: nodes.Execute, prints_parameters: bool) -> Finish:
+    """The `Finish` of a statement with INTO, whose result is that of `Targets.first`."""
+    is_strict, is_dynamic = node.is_strict, isinstance(node.query, nodes.Dynamic)
+
+    def finish(txn: Transaction, statement: NestedStatement, rows: Outcome, values: Row) -> tuple[int, Any]:
+        if isinstance(rows, int) or statement.columns is None:
+            fail(sqlstate.SYNTAX_ERROR, "INTO used with a command that cannot return data")
+        if len(rows) != 1:
+            if is_strict or (rows and not is_dynamic and statement.tag in ("INSERT", "UPDATE", "DELETE", "MERGE")):
+                detail = _parameters(statement, values) if prints_parameters else None
+                if not rows:
+                    raise raised_error("query returned no rows", sqlstate.NO_DATA_FOUND, detail)
+                hint = None if is_dynamic else "Make sure the query returns a single row, or use LIMIT 1."
+                raise raised_error("query returned more than one row", sqlstate.TOO_MANY_ROWS, detail, hint)
+            rows = rows if is_dynamic else rows[:1]
+        return targets.first(txn, statement.columns, rows)
+
+    return finish
+
+
+def _parameters(statement: NestedStatement, values: Row) -> str | None:
+    pairs = sorted(zip(statement.uses, values, strict=True), key=lambda pair: pair[0].key.position)
+    shown = [f"{v.key.name} = {'NULL' if value is None else quote_text(v.type.format(value))}" for v, value in pairs]
+    return f"parameters: {', '.join(shown)}" if shown else None
+
+
+def result_rows(casts: Casts, declared: SqlType) -> Finish:
+    """The `Finish` of RETURN QUERY, whose result is a list of values of the routine's type."""
+    kind = base_and_domain(declared)[0]
+    types, shape = declared_fields(kind) if kind.is_record else [declared], shape_of(kind)
+    cast = RowCast(casts, types, mismatch="structure of query does not match function result type")
+
+    def finish(txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> list[Any]:
+        columns = _columns(statement)
+        if not kind.is_record:
+            return [row[0] for row in cast.rows(txn, columns, rows)]
+        if kind.attributes is None:
+            own = Shape(columns)
+            return [Record(row, own) for row in rows]
+        records = [Record(row, shape) for row in cast.rows(txn, columns, rows)]
+        return records if kind is declared else [casts.value(txn, (one, kind), declared) for one in records]
+
+    return finish
+
+
+def returned_row(casts: Casts, declared: SqlType, mismatch: str) -> Callable[[Transaction, Typed], Record | None]:
+    """The function that checks the value after RETURN or RETURN NEXT against a row type."""
+    kind = base_and_domain(declared)[0]
+    cast = RowCast(casts, declared_fields(kind), kind, mismatch)
+
+    def checked(txn: Transaction, typed: Typed) -> Record | None:
+        value: Record | None = typed[0]
+        if value is not None and not typed[1].is_record:
+            message = "cannot return non-composite value from function returning composite type"
+            fail(sqlstate.DATATYPE_MISMATCH, message)
+        if value is not None and kind.attributes is not None:
+            value = cast.record(txn, value)
+        return value if kind is declared else casts.value(txn, (value, kind), declared)
+
+    return checked
+
+
+def outputs(casts: Casts, variables: Mapping[int | str, nodes.Variable]) -> Finish:
+    """The `Finish` of CALL, whose result has the new value of each variable that is an output argument."""
+
+    def finish(txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> dict[Any, Any]:
+        arguments = () if statement.called is None else statement.called.arguments
+        written = [(at, one.name) for at, one in enumerate(arguments) if one.mode in ("out", "inout")]
+        results = {}
+        for column, (at, name) in enumerate(written):
+            variable = variables.get(at) or variables.get(name)
+            if variable is None:
+                shown = f'"{name}"' if name else at + 1
+                message = (
+                    f"procedure parameter {shown} is an output parameter but corresponding argument is not writable"
+                )
+                fail(sqlstate.SYNTAX_ERROR, message)
+            if variable.is_constant:
+                fail(sqlstate.ERROR_IN_ASSIGNMENT, f'variable "{variable.name}" is declared CONSTANT')
+            results[variable] = casts.value(txn, (rows[0][column], _columns(statement)[column][1]), variable.declared)
+        return results
+
+    return finish
+
+
+@contextmanager
+def cursor_rows(host: RoutineHost, txn: Transaction, name: str, targets: Targets, commits: bool) -> Iterator[Any]:
+    """The records of a FOR loop over a cursor, which is closed afterwards.
+
+    If the loop `commits`, the cursor would not survive, so all rows are read first.
+    """
+
+    def records() -> Iterator[Record]:
+        while (fetched := host.fetch(txn, name, "forward", 1))[1]:
+            yield targets.first(txn, *fetched)[1]
+
+    if commits:
+        rows = list(records())
+        host.close_cursor(name)
+        yield rows
+    else:
+        yield records()
+        host.close_cursor(name)

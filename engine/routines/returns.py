@@ -1,0 +1,114 @@
+"""Generates the code of RETURN, RETURN NEXT and RETURN QUERY."""
+
+from collections.abc import Sequence
+from typing import Final, Literal, NamedTuple
+
+from exdbsql.engine.query.functions.conversions import shape_of
+from exdbsql.engine.query.ir.expressions import Const, Param
+from exdbsql.engine.routines import results
+from exdbsql.engine.routines.builder import Code, tuple_of
+from exdbsql.engine.routines.commands import Commands
+from exdbsql.engine.routines.inputs import inputs_of
+from exdbsql.schema import sqlstate
+from exdbsql.schema.plpgsql import nodes
+from exdbsql.schema.plpgsql.nodes import Reference
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.pseudo_types import VOID
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.record import Record
+
+RESULTS: Final = "results"
+"""The local that collects the result of a function that returns a set."""
+
+
+class Result(NamedTuple):
+    """What a routine returns.
+
+    Attributes:
+        type: of its value, or of each value of a set. For a trigger it is the row type of the relation.
+        form: the value of a ``statement trigger`` is ignored, and a ``row trigger`` returns a tuple.
+        outputs: the output arguments. They are the fields of a row unless there is one that has the type itself.
+    """
+
+    type: SqlType
+    form: Literal["value", "set", "row trigger", "statement trigger"] = "value"
+    outputs: Sequence[nodes.Variable] = ()
+    has_row_of_outputs: bool = False
+
+
+class Returns:
+    """Generates these statements for one routine. `title` names it in the context of errors."""
+
+    def __init__(self, commands: Commands, result: Result, title: str) -> None:
+        self._commands, self._builder, self._result, self._title = commands, commands.builder, result, title
+
+    def at_end(self) -> None:
+        """The code after the last statement."""
+        builder, result = self._builder, self._result
+        builder.context = self._title
+        if result.form == "set" or result.outputs or result.type == VOID:
+            self.return_(nodes.Return(None))
+        else:
+            what = "function" if result.form == "value" else "trigger procedure"
+            message = f"control reached end of {what} without RETURN"
+            builder.add(builder.failure(sqlstate.FUNCTION_EXECUTED_NO_RETURN, message))
+
+    def return_(self, node: nodes.Return) -> None:
+        builder, result = self._builder, self._result
+        if node.value is None:
+            builder.add(f"return {RESULTS if result.form == 'set' else self._outputs()}")
+        elif result.form == "value":
+            casting = f"{self._title} while casting return value to function's return type"
+            mismatch = "returned record type does not match expected record type"
+            builder.add(f"return {self._value(node.value, mismatch, casting)}")
+        elif (variable := self._row_variable(node.value)) is not None:
+            builder.add(f"return {builder.local(variable) if result.form == 'row trigger' else None}")
+        elif result.form == "row trigger":
+            mismatch = "returned row structure does not match the structure of the triggering table"
+            record = self._value(node.value, mismatch, f"{self._title} during function exit")
+            builder.add(f"return {builder.fields(Code(record)).source}")
+        else:
+            builder.add(self._commands.typed(node.value))
+            builder.add("return None")
+
+    def return_next(self, node: nodes.ReturnNext) -> None:
+        mismatch, builder = "wrong record type supplied in RETURN NEXT", self._builder
+        value = self._outputs() if node.value is None else self._value(node.value, mismatch, builder.context)
+        builder.add(f"{RESULTS}.append({value})")
+
+    def return_query(self, node: nodes.ReturnQuery) -> None:
+        builder, commands = self._builder, self._commands
+        rows = builder.kept(
+            commands.run(node.query, results.result_rows(commands.environment.casts, self._result.type))
+        )
+        builder.add(f"{RESULTS} += {rows}")
+        commands.count(f"len({rows})")
+
+    def _outputs(self) -> str:
+        builder, result = self._builder, self._result
+        values = [builder.read(Reference(variable)).source for variable in result.outputs]
+        if result.has_row_of_outputs:
+            return builder.call(Record, tuple_of(values), builder.constant(shape_of(result.type)))
+        return values[0] if values else builder.constant("")
+
+    def _row_variable(self, sql: nodes.Sql) -> nodes.Variable | None:
+        """The variable that an expression consists of, if it has the type of the result."""
+        expr, inputs = self._builder.known(sql), inputs_of(sql)
+        is_whole = isinstance(expr, Param) and len(inputs) == 1 and inputs[0].field is None
+        return inputs[0].variable if is_whole and inputs[0].variable.type == self._result.type else None
+
+    def _value(self, sql: nodes.Sql, mismatch: str, casting: str) -> str:
+        """Compute a result, and return the source that converts it. `casting` is the context of that source."""
+        builder, declared = self._builder, self._result.type
+        expr, casts = builder.known(sql), builder.environment.casts
+        kind = None if expr is None else expr.type
+        if kind is not None and (kind == declared or not base_and_domain(declared)[0].is_record):
+            value = builder.value(sql, kind)
+            name, builder.context = builder.kept(value.source), casting
+            return builder.converted(Code(name, value.nullable), kind, declared).source
+        if isinstance(expr, Const) and expr.value is None and base_and_domain(declared)[1] is None:
+            return "None"
+        typed, builder.context = builder.kept(self._commands.typed(sql)), casting
+        if base_and_domain(declared)[0].is_record:
+            return builder.call(results.returned_row(casts, declared, mismatch), "txn", typed)
+        return builder.call(casts.value, "txn", typed, builder.constant(declared))
