@@ -11,6 +11,7 @@ from exdbsql.commands.declared_cursors import ALL, Close, Fetch, OpenCursor, run
 from exdbsql.commands.result_rows import ResultRows
 from exdbsql.commands.select_into import read_select_into
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
 from exdbsql.engine.txn.lock_needs import Rerun
 from exdbsql.engine.txn.routine_host import (
     Columns,
@@ -30,7 +31,6 @@ from exdbsql.schema.errors import (
     ClusterError,
     ConflictError,
     Error,
-    NotSupportedError,
     OperationalError,
     ProgrammingError,
 )
@@ -100,10 +100,13 @@ class SessionHost:
         return self.session.dictionary.access.acl(routine.key).owner
 
     def _compile(self, call: RoutineCall | TriggerCall) -> Callable[..., Any]:
-        raise NotSupportedError("routines")
+        setting = self.session.settings.get
+        if isinstance(call, RoutineCall):
+            return compile_routine(call, self, setting)
+        return compile_trigger(call, self, setting)
 
     def _compile_block(self, body: str, txn: Transaction) -> None:
-        raise NotSupportedError("DO")
+        compile_block(body, self, self.session.settings.get)(txn)
 
     def forget(self) -> None:
         """Discard the compiled routines."""
