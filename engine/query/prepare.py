@@ -443,7 +443,7 @@ class _Plans:
             source=function.source,
             explanation=Lazy(partial(plan_lines, bound, database.dictionary)),
             writes=bool(bound.changes or locked_tables(context) or calls_volatile),
-            calls_routines=bool(routines),
+            calls_routines=bool(routines) or bound.has_triggers,
             calls_volatile=calls_volatile,
             procedure=context.procedure,
             tables=tuple(context.tables),
@@ -610,7 +610,7 @@ def _literal_values(statement: PreparedStatement, literals: Sequence[Literal], s
 
 def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], dictionary: Dictionary) -> TableLocks:
     locks = {(table.id, ROW_SHARE_LOCK) for table in locked}
-    for change in bound.changes:
+    for change in _table_changes(bound):
         table = change.row.table
         for assigned, deletes in _effects(change):
             names = None if assigned is None else [table.columns[at].name for at in assigned]
@@ -624,11 +624,17 @@ def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], 
 
 def _changed(bound: BoundStatement) -> list[tuple[str, bool]]:
     """The tables that a statement changes, each with whether it may do more than insert."""
-    return [(change.row.table.name, _effects(change) != [(None, False)]) for change in bound.changes]
+    return [(change.row.table.name, _effects(change) != [(None, False)]) for change in _table_changes(bound)]
+
+
+def _table_changes(bound: BoundStatement) -> list[Change]:
+    return [change for change in bound.changes if not change.row.is_view]
 
 
 def _effects(change: Change) -> list[tuple[Collection[int] | None, bool]]:
     """For each thing that a change may do to a row: the assigned columns (None: an insert), and whether it deletes."""
+    if change.row.firing is not None and change.row.firing.events != ("INSERT",):  # a trigger may set any column
+        return [(None, True)]
     match change:
         case Insert(conflict=conflict) if conflict is not None and conflict.new_row is not None:
             return [(None, False), (assigned_columns(conflict.new_row, conflict.old_rel), False)]
@@ -641,7 +647,7 @@ def _effects(change: Change) -> list[tuple[Collection[int] | None, bool]]:
 
 def _written(bound: BoundStatement, context: StatementContext) -> str | None:
     """The table that a statement changes; of several, a replicated one if there is one."""
-    tables = [change.row.table for change in bound.changes] + locked_tables(context)
+    tables = [change.row.table for change in _table_changes(bound)] + locked_tables(context)
     replicated = [t for t in tables if t.kind is TableKind.REPLICATED]
     return (replicated or tables)[0].name if tables else None
 

@@ -85,7 +85,7 @@ def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
         bound: the statement, with its access paths chosen.
         dictionary: where other tables may refer to the one that it changes.
     """
-    if bound.tables:
+    if bound.tables or bound.has_triggers:
         return False
     change = bound.change
     if change is None:

@@ -1,17 +1,21 @@
 """The SET CONSTRAINTS state of a transaction.
 
-Foreign key, UNIQUE and PRIMARY KEY constraints may be deferrable. Deferred checks run at commit, so committed data
-never violates a constraint.
+Foreign key, UNIQUE and PRIMARY KEY constraints and constraint triggers may be deferrable. Deferred checks run at
+commit, so committed data never violates a constraint.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Final, TypeAlias
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
+from exdbsql.engine.txn.foreign_keys import Reference
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import ForeignKey, UniqueKey
+from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT, WRONG_OBJECT_TYPE
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.catalogs import CatalogWithForeignKeys
 
 Deferrable: TypeAlias = ForeignKey | UniqueKey
 
@@ -31,6 +35,11 @@ class Deferral:
         said = self._said.get(key.name)
         return self._said.get(None, key.initially_deferred) if said is None else said
 
+    def defers(self, trigger: Trigger) -> bool:
+        """Whether the events of a trigger wait for the commit."""
+        said = self._said.get(trigger.name, self._said.get(None, trigger.is_initially_deferred))
+        return trigger.is_deferrable and said
+
     def deferred_of(self, store: TableStore) -> frozenset[str]:
         """Return the deferred unique keys of a table."""
         return frozenset(key.name for key in store.deferrable_keys if self.is_deferred(key))
@@ -47,23 +56,26 @@ AS_DEFINED: Final = Deferral({})
 
 
 def named_constraints(
-    links: ForeignKeyGraph, stores: Iterable[TableStore], names: Sequence[str] | None
+    definitions: "CatalogWithForeignKeys", names: Sequence[str] | None
 ) -> tuple[list[Reference], list[tuple[TableStore, UniqueKey]]]:
     """The deferrable foreign keys and unique keys of these names; of all names for None.
 
     Raises:
         ProgrammingError: 42704, there is no such constraint; 42809, it is not deferrable.
     """
-    references = [one for found in links.outgoing.values() for one in found]
+    stores = definitions.tables.values()
+    references = [one for found in definitions.links.outgoing.values() for one in found]
     keys = [(store, key) for store in stores for key in store.definition.unique_keys]
     if names is None:
         return references, [(store, key) for store, key in keys if key.deferrable]
     for name in names:
         found: list[Deferrable] = [one.key for one in references if one.key.name == name]
         found += [key for _, key in keys if key.name == name]
-        if not found:
+        triggers = (one for listed in definitions.dictionary.triggers.values() for one in listed if one.is_constraint)
+        deferrable = [key.deferrable for key in found] + [one.is_deferrable for one in triggers if one.name == name]
+        if not deferrable:
             raise ProgrammingError(f'constraint "{name}" does not exist', sqlstate=UNDEFINED_OBJECT)
-        if not all(key.deferrable for key in found):
+        if not all(deferrable):
             raise ProgrammingError(f'constraint "{name}" is not deferrable', sqlstate=WRONG_OBJECT_TYPE)
     wanted = set(names)
     return (

@@ -195,7 +195,7 @@ def _act(transaction: "Transaction", links: ForeignKeyGraph, reference: Referenc
             transaction.delete_many(reference.child, [child_key for _, child_key, _ in children])
             continue
         change = partial(_change_children, transaction, reference, action, values, columns, children)
-        if owner := _other_owner(transaction, reference.child, action):
+        if owner := other_owner(transaction, reference.child, action):
             transaction.given_values.run_as(owner, change)
         else:
             change()
@@ -203,11 +203,13 @@ def _act(transaction: "Transaction", links: ForeignKeyGraph, reference: Referenc
             check_children(transaction, reference, values)
 
 
-def _other_owner(transaction: "Transaction", store: TableStore, action: ReferentialAction) -> str | None:
-    """The table's owner, if the action evaluates defaults or checks that must not run as the current role."""
+def other_owner(
+    transaction: "Transaction", store: TableStore, action: ReferentialAction, *, has_triggers: bool = False
+) -> str | None:
+    """The table's owner, if the action evaluates defaults, checks or triggers that must not run as the current role."""
     if store.definition.is_temporary or transaction.given_values.settings is None:
         return None
-    if action is not ReferentialAction.SET_DEFAULT and not transaction.row_rules(store).checks_use_session:
+    if not (has_triggers or action is ReferentialAction.SET_DEFAULT or transaction.row_rules(store).checks_use_session):
         return None
     owner = transaction.below.access.acl(ObjectKey("table", store.name)).owner
     return None if owner == transaction.given_values.current_user else owner
@@ -219,13 +221,33 @@ def _change_children(
     action: ReferentialAction,
     values: Gone,
     columns: Sequence[str],
-    children: Iterable[tuple[Value, Key, Row]],
+    children: Sequence[tuple[Value, Key, Row]],
 ) -> None:
     store = reference.child
-    rules = transaction.row_rules(store)
+    accepted = transaction.row_rules(store).accepted
+    rows = changed_children(transaction, reference, action, values, columns, children)
+    for (_, key, _), row in zip(children, rows, strict=True):
+        transaction.update(store, key, accepted(row, transaction))
+    transaction.place_moved_rows()
+
+
+def changed_children(
+    transaction: "Transaction",
+    reference: Reference,
+    action: ReferentialAction,
+    values: Gone,
+    columns: Sequence[str],
+    children: Sequence[tuple[Value, Key, Row]],
+) -> list[Row]:
+    """The referencing rows after an action that sets `columns`."""
+    store, rows = reference.child, []
     positions = store.definition.column_positions(columns)
-    defaults = rules.defaults(transaction) if action is ReferentialAction.SET_DEFAULT else None
-    for value, child_key, row in children:
+    defaults = (
+        transaction.row_rules(store).defaults(transaction)
+        if children and action is ReferentialAction.SET_DEFAULT
+        else None
+    )
+    for value, _, row in children:
         new = list(row)
         parent_row = values[value]
         for at in positions:
@@ -237,8 +259,8 @@ def _change_children(
                     new[at] = own_type.coerce(new[at])
             else:
                 new[at] = None if defaults is None else defaults[at]
-        transaction.update(store, child_key, rules.accepted(tuple(new), transaction))
-    transaction.place_moved_rows()
+        rows.append(tuple(new))
+    return rows
 
 
 def check_children(transaction: "Transaction", reference: Reference, gone: Gone) -> None:

@@ -37,6 +37,7 @@ from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.row_rules import row_rules
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
+from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
 from exdbsql.engine.txn.waivers import Waiver
 from exdbsql.schema.errors import IntegrityError, InterfaceError, OperationalError
 from exdbsql.schema.model.ddl_statements import DdlStatement
@@ -60,7 +61,7 @@ class Savepoint(NamedTuple):
     catalog: PrivateCatalog | None = None
     temporary: PrivateCatalog | None = None
     emptied: frozenset[TableStore] = frozenset()
-    deferred_events: Any = None
+    deferred_events: DeferredEvents | None = None
 
 
 Suspension = tuple[Any, ...]
@@ -124,7 +125,7 @@ class Transaction(Reads):
     placed_moves: tuple[list[Move], ...] = ()
     suspension: Suspension | None = None
     later: tuple[int, int] | None = None
-    deferred_events: Any = None
+    deferred_events: DeferredEvents | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
     _statement_start = _valid_length = 0
@@ -580,8 +581,7 @@ class Transaction(Reads):
             ProgrammingError: 42704, there is no such constraint; 42809, it is not deferrable.
             IntegrityError: 23503, 23505.
         """
-        tables = self.definitions.tables
-        references, keys = named_constraints(self.links, tables.values(), names)
+        references, keys = named_constraints(self.definitions, names)
         if not deferred:
             check_all(self, [one for one in references if self.deferral.is_deferred(one.key)])
             for store, key in keys:
@@ -612,7 +612,9 @@ class Transaction(Reads):
                 "cannot change definitions in a read-only transaction", sqlstate=READ_ONLY_SQL_TRANSACTION
             )
         self.is_plain = False
+        before = self.dictionary
         self._database.execute_ddl_in(self, statement, text)
+        check_definitions_kept(self, before)
 
     def own_builds(self) -> Builds:
         """Return `builds`, which is created on first use."""

@@ -11,8 +11,10 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.control import Truncate
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
 from exdbsql.engine.txn.constraints import changed_source_conflict
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.triggers.deferred import check_not_in_use
 from exdbsql.schema.base.identifiers import did_you_mean, quote_name
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -54,6 +56,7 @@ def truncate(session: CommandSession, database: CommandDatabase, statement: Trun
 
 
 def _empty(session: CommandSession, statement: Truncate, names: list[str], transaction: Transaction) -> None:
+    check_not_in_use(transaction, names, "TRUNCATE")
     stores = [transaction.table(name) for name in names]
     transaction.check_tables(names)
     if not session.block.autocommitting:  # alone, it may as well precede a concurrent insert
@@ -65,18 +68,19 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
         transaction.emptied |= emptied
 
     def delete_rows() -> None:
-        for store in stores:
-            if keys := transaction.keys(store):
-                transaction.delete_many(store, keys)
-        transaction.end_statement()
+        with statement_triggers(transaction, [store.definition for store in stores], "TRUNCATE"):
+            for store in stores:
+                if keys := transaction.keys(store):
+                    transaction.delete_many(store, keys)
+            transaction.end_statement()
+            if statement.restart:
+                _restart(transaction, set(names), session.settings.current_user)
 
     try:
         session.coordination.run_ddl(transaction, delete_rows, "TRUNCATE")
     except BaseException:
         transaction.abort_statement()
         raise
-    if statement.restart:
-        _restart(transaction, {store.name for store in stores}, session.settings.current_user)
 
 
 def named_table(tables: Mapping[str, TableStore], name: str) -> TableStore | None:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
+from typing import TypeVar
 
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.assignments import InsertedRows, Value, updated_row, values_of
@@ -14,6 +16,7 @@ from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.binder.select_list import bind_targets
 from exdbsql.engine.query.binder.set_returning import SetCalls
 from exdbsql.engine.query.binder.system_columns import key_of, scan_of
+from exdbsql.engine.query.binder.triggers import firing, has_instead_of, view_as_table
 from exdbsql.engine.query.ir.expressions import Column, Const, Expr
 from exdbsql.engine.query.ir.plan import (
     Derived,
@@ -27,22 +30,34 @@ from exdbsql.engine.query.ir.plan import (
     output_columns,
     walk,
 )
-from exdbsql.engine.query.ir.statements import CheckedRow, Delete, Insert, OnConflict, Returning, Update
+from exdbsql.engine.query.ir.statements import (
+    CheckedRow,
+    Delete,
+    Insert,
+    Merge,
+    OnConflict,
+    Returning,
+    Update,
+    events_of,
+)
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs
-from exdbsql.engine.query.semantics.scope import Scope, SystemColumns, alias_of, target_source
+from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, alias_of, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import TEXT, XID
+
+C = TypeVar("C", Insert, Update, Delete, Merge)
 
 
 class ChangeBinder:
     """Binds one statement that changes a table. `queries` has the tables of its WITH clause in scope.
 
     Attributes:
+        relation: the table, or a view with INSTEAD OF triggers. `table` then has its columns.
         target: the old rows of the table.
         scan: the plan that reads them with their keys.
         row: the constraints of the new rows.
@@ -51,10 +66,44 @@ class ChangeBinder:
     def __init__(self, queries: QueryBinder, node: syntax.Change, privilege: str | None) -> None:
         self.context = context = queries.context
         self.queries = queries
-        self.table = context.table(node.table, privilege)
-        self.target = target_source(context, self.table, alias_of(node.table), context.new_rel())
-        self.scan = scan_of(self.target, keyed=self.table.primary_key is None)
+        self.relation: Table | View
+        self.scan: Plan
+        if (view := _view_with_triggers(context, node, privilege)) is None:
+            self.relation = self.table = context.table(node.table, privilege)
+            self.target = self._source(alias_of(node.table), context.new_rel())
+            self.scan = scan_of(self.target, keyed=self.table.primary_key is None)
+        else:
+            self.relation, self.table = view, view_as_table(context.dictionary, view)
+            self._read_view(node)
+            context.require(view, str(privilege))
         self.row = _checked_row(context, self.table)
+
+    def _read_view(self, node: syntax.Change) -> None:
+        """Set `target` and `scan`. SELECT on the view is required only if the statement reads a column."""
+        context, scope = self.context, Scope(self.context)
+        known = len(context.requirements)
+        self.scan = FromBinder(context, scope, self.queries).item(node.table)
+        self.target = self._source(alias_of(node.table), scope.relations[0].rel)
+        needed = [] if isinstance(node, syntax.Insert) else context.requirements[known:]
+        context.requirements[known:] = [one for one in needed if one.key.name != self.table.name]
+
+    def _source(self, alias: str, rel: int) -> Source:
+        """A source for rows of the target. A reference to one of its columns requires SELECT."""
+        source = table_source(self.table, alias, rel)
+        source.on_read = lambda: self.context.require(self.relation, "SELECT")
+        return source
+
+    def _key(self) -> tuple[Expr, ...]:
+        """What identifies a row of the target. For a view, that is the whole row."""
+        if self.row.is_view:
+            return tuple(map(self.target.implicit_column, range(len(self.table.columns))))
+        return key_of(self.target)
+
+    def with_triggers(self, change: C, assignments: Sequence[syntax.Assignment] = ()) -> C:
+        """The change with the triggers that it may fire."""
+        columns = [column.name for assignment in assignments for column in assignment.columns]
+        found = firing(self.context.dictionary, self.table, events_of(change), columns)
+        return change if found is None else replace(change, row=replace(change.row, firing=found))
 
     def binder(self, scope: Scope, clause: str) -> ExpressionBinder:
         """A binder for the expressions of one clause."""
@@ -77,7 +126,8 @@ class ChangeBinder:
         else:
             source = self._from_query(query, rows)
         conflict = None if node.conflict is None else self._conflict(node.conflict)
-        return Insert(self.row, source, conflict, self._returning(node, None))
+        insert = Insert(self.row, source, conflict, self._returning(node, None))
+        return self.with_triggers(insert, node.conflict.assignments if node.conflict else ())
 
     def _from_values(self, node: syntax.Values, inserted: InsertedRows, *, has_paths: bool) -> Plan:
         context = self.context
@@ -120,7 +170,7 @@ class ChangeBinder:
             message = "ON CONFLICT DO UPDATE requires inference specification or constraint name"
             raise context.error(node, message, sqlstate.SYNTAX_ERROR)
         context.require(table, "UPDATE")
-        excluded = target_source(context, table, "excluded", context.new_rel())
+        excluded = self._source("excluded", context.new_rel())
         excluded.nullable = [True] * len(table.columns)
         scope = self._target_scope()
         scope.relations.append(excluded)
@@ -138,15 +188,15 @@ class ChangeBinder:
         new_row = updated_row(self.binder(scope, "UPDATE"), node.assignments, self.target)
         source = self._filtered(node.where, scope, source)
         returning = self._returning(node, scope)
-        return Update(self.row, source, self.target.rel, key_of(self.target), new_row, bool(node.from_), returning)
+        update = Update(self.row, source, self.target.rel, self._key(), new_row, bool(node.from_), returning)
+        return self.with_triggers(update, node.assignments)
 
     def delete(self, node: syntax.Delete) -> Delete:
         """DELETE FROM ... [USING ...] [WHERE ...]."""
         scope, source = self._joined(node.from_)
         source = self._filtered(node.where, scope, source)
-        return Delete(
-            self.row, source, self.target.rel, key_of(self.target), bool(node.from_), self._returning(node, scope)
-        )
+        returning = self._returning(node, scope)
+        return self.with_triggers(Delete(self.row, source, self.target.rel, self._key(), bool(node.from_), returning))
 
     def _target_scope(self) -> Scope:
         scope = Scope(self.context)
@@ -167,7 +217,7 @@ class ChangeBinder:
         if not node.returning:
             return None
         context, scope = self.context, Scope(self.context)
-        written = target_source(context, self.table, self.target.alias, self.row.row_rel)
+        written = self._source(self.target.alias, self.row.row_rel)
         is_upsert = isinstance(node, syntax.Insert) and node.conflict is not None and node.conflict.assignments
         mark = Column(XID, False, written.rel, len(written.names), "xmax")
         xmax = mark if is_upsert else None if isinstance(node, syntax.Delete) else Const(XID, False, 0)
@@ -185,6 +235,19 @@ class ChangeBinder:
             OutputColumn(o.name, expr.type, expr.nullable, o.origin) for o, expr in zip(outputs, exprs, strict=True)
         )
         return Returning(tuple(exprs), tuple(columns), bool(is_upsert) and mark in walk(tuple(exprs)))
+
+
+def _view_with_triggers(context: StatementContext, node: syntax.Change, event: str | None) -> View | None:
+    """The view that a statement changes, or None for a table. `event` is None for MERGE."""
+    name = context.relation_name(node.table)
+    if name in context.dictionary.tables or (view := context.view(node.table)) is None:
+        return None
+    if has_instead_of(context.dictionary, view, event):
+        return view
+    error = context.unsupported(node.table, f'changing the view "{name}"')
+    if event is not None:
+        error.hint = f"Change its tables, or give the view an INSTEAD OF {event} trigger."
+    raise error
 
 
 def _checked_row(context: StatementContext, table: Table) -> CheckedRow:

@@ -28,7 +28,8 @@ def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
     for when in whens:
         context.require(changes.table, "SELECT" if when.action == "nothing" else when.action.upper())
     plan = Join("left", source, changes.scan, condition)
-    return Merge(changes.row, plan, changes.target.rel, key_of(changes.target), whens)
+    merge = Merge(changes.row, plan, changes.target.rel, key_of(changes.target), whens)
+    return changes.with_triggers(merge, [one for when in node.whens for one in when.assignments])
 
 
 def _when(changes: ChangeBinder, node: syntax.MergeWhen, scope: Scope) -> MergeWhen:

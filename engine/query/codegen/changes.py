@@ -329,7 +329,17 @@ class ChangeCompiler:
 
     def _merge(self, change: Merge) -> str:
         """Each row of the join becomes an action, or none; then the new rows are tested, then written."""
-        store = self.module.store(change.row.table.name)
+        store, actions = self.module.store(change.row.table.name), self._merge_actions(change)
+        if change.row.generated:
+            complete = f"None if row is None else {self.completed(change.row)}"
+            self.frame.add(f"{actions} = [(kind, key, {complete}) for kind, key, row in {actions}]")
+        rows = self.frame.assign("new_rows", f"[action[2] for action in {actions} if action[2] is not None]")
+        self._test_rows(change.row, rows, [True] * len(change.row.table.columns))
+        self.writes.append(f"apply_merge(txn, {store}, {actions})")
+        return f"len({actions})"
+
+    def _merge_actions(self, change: Merge) -> str:
+        """The variable of the actions, each a kind, a key and a row."""
         clauses = self.rows.streams.stream(change.source, self.frame)
         variables = [self.frame.env[rel] for rel in sorted(provided_rels(change.source))]
         body = Frame(self.module, [], dict(self.frame.env))
@@ -346,13 +356,7 @@ class ChangeCompiler:
         found = f"{function}({', '.join(variables)})"
         actions = self.frame.assign("actions", f"[{found} {self.rows.streams.joined(clauses)}]")
         self.frame.add(f"{actions} = merge_actions({actions})")
-        if change.row.generated:
-            complete = f"None if row is None else {self.completed(change.row)}"
-            self.frame.add(f"{actions} = [(kind, key, {complete}) for kind, key, row in {actions}]")
-        rows = self.frame.assign("new_rows", f"[action[2] for action in {actions} if action[2] is not None]")
-        self._test_rows(change.row, rows, [True] * len(change.row.table.columns))
-        self.writes.append(f"apply_merge(txn, {store}, {actions})")
-        return f"len({actions})"
+        return actions
 
     def _when(self, when: MergeWhen, key: str, body: Frame) -> None:
         compiler = self.rows.streams.expressions(body)

@@ -13,6 +13,7 @@ from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.routine_calls import keep_reads_stable
 from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.triggered_changes import TriggeredChangeCompiler
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Update
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.schema.base.decimal_context import NumericContext
@@ -39,7 +40,7 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     if isinstance(bound.change, (Update, Delete)):
         rows.streams.scans.expect_change(bound.change.source)
     if bound.changes:
-        result = ChangeCompiler(module, rows).compile(bound)
+        result = (TriggeredChangeCompiler if bound.has_triggers else ChangeCompiler)(module, rows).compile(bound)
     else:
         assert bound.query is not None
         result = rows.rows(bound.query, module.root)

@@ -22,9 +22,14 @@ if TYPE_CHECKING:
 
 def keep_reads_stable(module: Module, bound: BoundStatement) -> None:
     """Hide from a statement's scans what the routines that it calls write."""
-    parts = evaluated_parts(bound)
-    tables = {part.table for part in walk(parts) if isinstance(part, Scan)}
-    if tables and any(routine.volatility == "volatile" for routine in called_routines(parts)):
+    if any(routine.volatility == "volatile" for routine in called_routines(evaluated_parts(bound))):
+        use_statement_reads(module, bound)
+
+
+def use_statement_reads(module: Module, bound: BoundStatement) -> None:
+    """Hide from a statement's scans all that is written after its start."""
+    tables = {part.table for part in walk(evaluated_parts(bound)) if isinstance(part, Scan)}
+    if tables and module.reader == "txn":
         made = f"{module.bind('StatementReads', StatementReads)}(txn, {module.bind('tables', tables)})"
         module.reader = module.root.assign("reader", made)
 

@@ -58,7 +58,7 @@ def compile_write(
     change = bound.change
     if bound.tables or not isinstance(change, (Insert, Update, Delete)) or not isinstance(database, EngineState):
         return None
-    if change.returning is not None and change.returning.marks_updates:
+    if bound.has_triggers or (change.returning is not None and change.returning.marks_updates):
         return None
     table = change.row.table
     if table.kind is not REPLICATED or not all(key.is_valid for key in table.foreign_keys):

@@ -11,6 +11,38 @@ from typing import Any, Final
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OutputColumn, Plan
 from exdbsql.schema.model.table import Table, UniqueKey
+from exdbsql.schema.model.triggers import Event, Trigger
+from exdbsql.schema.types.sql_types import SqlType
+
+OLD_REL: Final = 1
+NEW_REL: Final = 2
+"""The relations of a trigger's condition."""
+
+
+@dataclass(frozen=True, slots=True)
+class BoundTriggers:
+    """The triggers of a relation with their conditions, and the columns that each generated column reads."""
+
+    table: Table
+    row_type: SqlType
+    triggers: tuple[tuple[Trigger, Expr | None], ...]
+    generated_from: tuple[tuple[str, frozenset[str]], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Firing:
+    """The triggers that a change may fire.
+
+    Attributes:
+        reached: those of the tables that referential actions change.
+        events: what the change may do to its table.
+        columns: those that SET names.
+    """
+
+    own: BoundTriggers
+    reached: tuple[BoundTriggers, ...]
+    events: tuple[Event, ...]
+    columns: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,12 +50,19 @@ class CheckedRow:
     """The constraints that each new row of a table is tested against, over relation `row_rel`.
 
     `generated`: the positions of generated columns, and what they are computed by.
+    `firing`: None unless the change may fire triggers.
     """
 
     table: Table
     row_rel: int
     checks: tuple[tuple[str, Expr], ...]
     generated: tuple[tuple[int, Expr], ...] = ()
+    firing: Firing | None = None
+
+    @property
+    def is_view(self) -> bool:
+        """Whether `table` stands for a view with INSTEAD OF triggers."""
+        return self.table.id == 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +156,16 @@ STATEMENT_FIELDS: Final[dict[type, tuple[str, ...]]] = {
 }
 
 
+def events_of(change: Change) -> tuple[Event, ...]:
+    """What a change may do to rows."""
+    if isinstance(change, Merge):
+        events: tuple[Event, ...] = ("INSERT", "UPDATE", "DELETE")
+        return tuple(event for event in events if any(when.action == event.lower() for when in change.whens))
+    if isinstance(change, Insert):
+        return ("INSERT",) if change.conflict is None or change.conflict.new_row is None else ("INSERT", "UPDATE")
+    return ("UPDATE",) if isinstance(change, Update) else ("DELETE",)
+
+
 def as_tuple(value: Any) -> Any:
     """Convert the parts of a change to tuples, which `walk` can enter."""
     if type(value) in STATEMENT_FIELDS:
@@ -142,3 +191,8 @@ class BoundStatement:
         """All statements in it that change a table."""
         found = [part for _, part in self.tables if isinstance(part, (Insert, Update, Delete, Merge))]
         return [*found, self.change] if self.change is not None else found
+
+    @property
+    def has_triggers(self) -> bool:
+        """Whether it may fire triggers."""
+        return any(change.row.firing for change in self.changes)

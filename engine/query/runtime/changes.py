@@ -77,6 +77,22 @@ def lock_conflicting(txn: Transaction, store: TableStore, key: Any, mode: int) -
         txn.needs.add(store, (key,), mode)
 
 
+def locked_conflict(
+    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], row: tuple[Any, ...], touched: set[Any], mode: int
+) -> tuple[Any, tuple[Any, ...]] | None:
+    """Find and lock the conflicting row. For DO UPDATE, it must not be among those that the statement has `touched`."""
+    conflict = find_conflict(txn, store, arbiters, row)
+    if conflict is not None:
+        if mode != PROBE and conflict[0] in touched:
+            raise ProgrammingError(
+                "ON CONFLICT DO UPDATE command cannot affect row a second time",
+                sqlstate=sqlstate.CARDINALITY_VIOLATION,
+                hint="two of the rows to insert have the same key",
+            )
+        lock_conflicting(txn, store, conflict[0], mode)
+    return conflict
+
+
 def insert_or_skip(
     txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[tuple[Any, ...]]
 ) -> list[tuple[Any, ...]]:
@@ -107,19 +123,12 @@ def insert_or_update(
     written: list[tuple[str, Any, Any]] = []
     touched: set[Any] = set()
     for row in rows:
-        conflict = find_conflict(txn, store, arbiters, row)
+        conflict = locked_conflict(txn, store, arbiters, row, touched, mode)
         if conflict is None:
             touched.add(txn.insert(store, row))
             written.append(("insert", None, row))
             continue
         key, old = conflict
-        if key in touched:
-            raise ProgrammingError(
-                "ON CONFLICT DO UPDATE command cannot affect row a second time",
-                sqlstate=sqlstate.CARDINALITY_VIOLATION,
-                hint="two of the rows to insert have the same key",
-            )
-        lock_conflicting(txn, store, key, mode)
         new = merged(old, row)
         if new is not None:
             txn.update(store, key, new)
@@ -133,6 +142,7 @@ NAMES: Final[dict[str, object]] = {
     for f in (
         find_conflict,
         lock_conflicting,
+        locked_conflict,
         first_of_each,
         insert_or_skip,
         insert_or_update,

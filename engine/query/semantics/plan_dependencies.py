@@ -97,10 +97,17 @@ def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
     if name in dictionary.tables and (store := definitions.tables.get(name)) is not None:
         children = dictionary.structure.entries.get(("parent", name))
         indexes = dictionary.indexes_of(name), *store.indexes.values()
-        return dictionary.tables[name], store, indexes, children, dictionary.sequences_of(name)
+        return (
+            dictionary.tables[name],
+            store,
+            indexes,
+            children,
+            dictionary.sequences_of(name),
+            dictionary.triggers.get(name),
+        )
     if (view := dictionary.views.get(name)) is not None:
         options = [(name, option) in access.view_options for option in VIEW_OPTIONS]
-        return view, access.acl(ObjectKey("view", name)).owner, options
+        return view, access.acl(ObjectKey("view", name)).owner, options, dictionary.triggers.get(name)
     if (sequence := dictionary.sequences.get(name)) is not None:
         user = names.path.user  # The short form of a change checks this privilege in the plan's own dictionary.
         may_draw = user == SUPERUSER or (

@@ -310,10 +310,3 @@ def table_source(table: Table, alias: str, rel: int) -> Source:
         [not (c.not_null or c.name in key) for c in table.columns],
         table,
     )
-
-
-def target_source(context: StatementContext, table: Table, alias: str, rel: int) -> Source:
-    """The source for the target of a change. A reference to one of its columns requires SELECT."""
-    source = table_source(table, alias, rel)
-    source.on_read = lambda: context.require(table, "SELECT")
-    return source

@@ -23,11 +23,21 @@ from exdbsql.commands.truncate import named_table
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
+from exdbsql.engine.query.binder.triggers import has_instead_of, view_as_table
+from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.triggers.parts import Part
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean, quote_names
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
-from exdbsql.schema.errors import DataError, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import (
+    DataError,
+    Error,
+    IntegrityError,
+    NotSupportedError,
+    OperationalError,
+    ProgrammingError,
+)
 from exdbsql.schema.model.table import Column, Identity, Table
 
 T = TypeVar("T")
@@ -48,7 +58,9 @@ class CopyIn:
     def __init__(self, session: CommandSession, copy: Copy) -> None:
         self._session = session
         self._copy = copy
-        if session.coordination.waits:  # the columns must not change while the rows arrive
+        if (
+            session.coordination.waits and copy.table not in session.dictionary.views
+        ):  # the columns must not change while the rows arrive
             session.coordination.lock_weakly(frozenset({(_table_of(session, copy).id, ACCESS_SHARE_LOCK)}))
         table = _table_of(session, copy)
         self._columns = _columns_of(table, copy)
@@ -166,6 +178,9 @@ class CopyIn:
 
     def _inserting(self, planned: PlannedStatement) -> Callable[[Transaction, Sequence[Any]], int]:
         def insert(transaction: Transaction, rows: Sequence[Any]) -> int:
+            with statement_triggers(transaction, [_table_of(self._session, self._copy)], "INSERT") as statement:
+                if statement is not None:
+                    return self._insert_each(planned, transaction, rows, Part(statement))
             mark = transaction.savepoint()
             try:
                 return planned.run_many(transaction, rows)
@@ -180,6 +195,18 @@ class CopyIn:
                 raise
 
         return insert
+
+    def _insert_each(self, planned: PlannedStatement, transaction: Transaction, rows: Sequence[Any], part: Part) -> int:
+        """Insert the rows of a table or view with triggers."""
+        count = 0
+        for row, line in zip(rows, self._reader.lines, strict=True):
+            try:
+                count += planned.run(transaction, part.parameters(planned.bind(row)))
+            except Error as error:
+                where = place(self._copy.table, line, value=self._text_of(row))
+                error.context = f"{error.context}\n{where}" if error.context else where
+                raise
+        return count
 
     def _text_of(self, row: tuple[Any, ...]) -> str:
         columns = self._columns
@@ -212,8 +239,11 @@ def _table_of(session: CommandSession, copy: Copy) -> Table:
     store = named_table(session.tables, copy.table)
     if store is not None:
         return store.definition
-    if copy.table in dictionary.views:
-        raise ProgrammingError(f'cannot copy to view "{copy.table}"', sqlstate=states.WRONG_OBJECT_TYPE)
+    if (view := dictionary.views.get(copy.table)) is not None:
+        if has_instead_of(dictionary, view, "INSERT"):
+            return view_as_table(dictionary, view)
+        hint = "To enable copying to a view, provide an INSTEAD OF INSERT trigger."
+        raise ProgrammingError(f'cannot copy to view "{copy.table}"', sqlstate=states.WRONG_OBJECT_TYPE, hint=hint)
     raise no_relation(copy, dictionary.tables)
 
 

@@ -1,0 +1,32 @@
+"""Compiles the WHEN conditions of a relation's triggers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.statements import NEW_REL, OLD_REL, BoundTriggers
+from exdbsql.engine.txn.routine_host import TriggerCall
+from exdbsql.engine.txn.triggers.relations import CompiledTrigger, RelationTriggers
+
+
+def compile_triggers(bound: BoundTriggers, catalog: Catalog) -> RelationTriggers:
+    """The triggers of a relation, one for each event. Their functions are compiled when they first fire."""
+    triggers: list[CompiledTrigger] = []
+    for trigger, condition in bound.triggers:
+        test = None if condition is None else _condition_function(condition, catalog)
+        triggers += [CompiledTrigger(TriggerCall(trigger, event, bound.row_type), test) for event in trigger.events]
+    return RelationTriggers(bound.table, tuple(triggers), bound.generated_from)
+
+
+def _condition_function(condition: Expr, catalog: Catalog) -> Callable[..., bool]:
+    from exdbsql.engine.query.codegen.function import compile_function  # That module compiles changes.
+
+    module = Module(catalog)
+    frame = Frame(module, module.root.lines, {OLD_REL: "old", NEW_REL: "row"})
+    return compile_function(
+        module, ("txn", "old", "row"), RowsCompiler(module).streams.expressions(frame).true(condition)
+    )

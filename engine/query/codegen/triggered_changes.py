@@ -1,0 +1,169 @@
+"""Generates code for a statement that may fire triggers.
+
+The code computes the rows of each change, and gives them to a `TriggeredStatement`, which writes them.
+"""
+
+from __future__ import annotations
+
+from exdbsql.engine.query.codegen.changes import ChangeCompiler
+from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
+from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
+from exdbsql.engine.query.ir.plan import CteScan, Plan, Scan, walk
+from exdbsql.engine.query.ir.statements import (
+    BoundStatement,
+    Change,
+    CheckedRow,
+    Delete,
+    Insert,
+    Merge,
+    OnConflict,
+    Update,
+    as_tuple,
+    events_of,
+)
+from exdbsql.engine.txn.triggers.parts import open_statement
+from exdbsql.engine.txn.triggers.relations import RelationTriggers
+from exdbsql.engine.txn.triggers.statement import Target
+
+
+class TriggeredChangeCompiler(ChangeCompiler):
+    """Compiles one statement. Its changes run one after the other."""
+
+    def __init__(self, module: Module, rows: RowsCompiler) -> None:
+        super().__init__(module, rows)
+        self.statement = module.name("statement")
+        self._targets: dict[int, str] = {}
+
+    def compile(self, bound: BoundStatement) -> str:
+        """Add the statement's lines and return the source of its result."""
+        self._bound, module, frame = bound, self.module, self.frame
+        self._targets = {id(change): module.bind("target", self._target(change)) for change in bound.changes}
+        if _reads_after_writes(bound):
+            use_statement_reads(module, bound)
+        if module.reader != "txn":
+            frame.add(f"{self.statement}.reads = {module.reader}")
+        if bound.change is not None:
+            frame.add(f"{self.statement}.begin({self._targets[id(bound.change)]})")
+        # As in PostgreSQL, the changes whose results nothing reads run last, in reverse order.
+        read = {node.cte for node in walk(as_tuple((bound.query, bound.change, bound.tables))) if type(node) is CteScan}
+        unread = [part for number, part in bound.tables if number not in read and not isinstance(part, Plan)]
+        for number, part in bound.tables:
+            if isinstance(part, Plan):
+                frame.add(f"{module.common_table(number)} = {self.rows.iterators.spool(part, frame)}")
+            elif number in read:
+                frame.add(f"{module.common_table(number)} = {self._run(part)}")
+        if bound.change is not None:
+            result = self._run(bound.change)
+        else:
+            assert bound.query is not None
+            result = frame.assign("result", self.rows.rows(bound.query, frame))
+        for part in reversed(unread):
+            self._run(part)
+        frame.add(f"{self.statement}.finish()")
+        frame.lines[:] = [f"with {self._opening()} as {self.statement}:", *indented(frame.lines)]
+        return result
+
+    def _opening(self) -> str:
+        changes, bind = self._bound.changes, self.module.bind
+        reached = [one for change in changes if change.row.firing for one in change.row.firing.reached]
+        relations = {one.table.name: compile_triggers(one, self.module.database) for one in reached}
+        names = tuple(change.row.table.name for change in changes)
+        arguments = f"txn, p, {bind('triggers', relations)}, {bind('names', names)}"
+        return f"{bind('open_statement', open_statement)}({arguments})"
+
+    def _target(self, change: Change) -> Target:
+        table, firing, database = change.row.table, change.row.firing, self.module.database
+        store = None if change.row.is_view else database.table(table.name)
+        if firing is None:
+            return Target(RelationTriggers(table), store, events_of(change))
+        return Target(compile_triggers(firing.own, database), store, firing.events, firing.columns)
+
+    def _run(self, change: Change) -> str:
+        """Emit one change, and return the variable of its result."""
+        target = self._targets[id(change)]
+        if change is not self._bound.change:
+            self.frame.add(f"{self.statement}.begin({target})")
+        if isinstance(change, Merge):
+            call = f"{self.statement}.merge({target}, {self._merge_actions(change)}, {self._accept(change.row)})"
+            result = self.frame.assign("count", call)
+        else:
+            result = self._insert_rows(change, target) if isinstance(change, Insert) else self._found(change, target)
+        self.frame.add(f"{self.statement}.end({target})")
+        return result
+
+    def _accept(self, row: CheckedRow) -> str:
+        """Define the function that completes and tests a row. A trigger may have changed any column."""
+        lines = [f"row = {self.completed(row)}"] if row.generated else []
+        lines += self.row_tests(row, [True] * len(row.table.columns))
+        if not lines:
+            return "None"
+        name = self.module.name("accept")
+        self.frame.define(name, ["row"], Frame(self.module, lines), "row")
+        return name
+
+    def _insert_rows(self, change: Insert, target: str) -> str:
+        rows = self.frame.assign("new_rows", self.rows.rows(change.source, self.frame))
+        arguments = f"{target}, {rows}, {self._accept(change.row)}"
+        if change.conflict is None or change.row.is_view:
+            done = self.frame.assign("written", f"{self.statement}.insert({arguments})")
+        else:
+            call = f"{self.statement}.upsert({arguments}, {self._conflict_functions(change.row, change.conflict)})"
+            marks = change.returning is not None and change.returning.marks_updates
+            done = self.frame.assign("written", f"[{'(*row, int(key))' if marks else 'row'} for row, key in {call}]")
+        return self._returned(change, done, f"for row in {done}", {})
+
+    def _conflict_functions(self, row: CheckedRow, conflict: OnConflict) -> str:
+        """The last two arguments of `TriggeredStatement.upsert`."""
+        arbiters = self.module.bind("arbiters", tuple(key.name for key in conflict.arbiters))
+        store, mode = self.module.store(row.table.name), self._conflict_mode(row, conflict)
+        find = f"lambda row, key: locked_conflict(txn, {store}, {arbiters}, row, key, {mode})"
+        if conflict.new_row is None:
+            return f"{find}, None"
+        old, new, name = self.module.name("old"), self.module.name("excluded"), self.module.name("merged")
+        body = Frame(self.module, [], {conflict.old_rel: old, conflict.excluded_rel: new})
+        if conflict.condition is not None:
+            body.add(f"if not ({self.rows.streams.expressions(body).true(conflict.condition)}):")
+            body.add("    return None")
+        self.frame.define(name, [old, new], body, self.rows.tuple_of(conflict.new_row, body))
+        return f"{find}, {name}"
+
+    def _found(self, change: Update | Delete, target: str) -> str:
+        """UPDATE or DELETE. An item has the key, the new row, and the other rows that RETURNING uses."""
+        frame, is_view = self.frame, change.row.is_view
+        clauses = self.rows.streams.stream(change.source, frame)
+        others = self._others(change.row, change.returning)
+        key = self.rows.tuple_of(change.key, frame) if is_view else self._key(change.key)
+        new = self.rows.tuple_of(change.new_row, frame) if isinstance(change, Update) else "None"
+        items = f"[({', '.join([key, new, *others.values()])}) {self.rows.streams.joined(clauses)}]"
+        items = frame.assign("items", items)
+        if change.may_repeat and not is_view:
+            frame.add(f"{items} = [item for _, item in first_of_each([(item[0], item) for item in {items}])]")
+        if isinstance(change, Update):
+            done = frame.assign("written", f"{self.statement}.update({target}, {items}, {self._accept(change.row)})")
+        else:
+            done = frame.assign("deleted", f"{self.statement}.delete({target}, {items})")
+        loop = f"for row, ({', '.join(['_', '_', *others.values()])}) in zip({done}, {items})"
+        return self._returned(change, done, loop, others)
+
+    def _returned(self, change: Change, done: str, loop: str, others: dict[int, str]) -> str:
+        if change.returning is None:
+            return self.frame.assign("count", f"len({done}) - {done}.count(None)")
+        frame = Frame(self.module, self.frame.lines, {change.row.row_rel: "row", **others})
+        return frame.assign(
+            "result", f"[{self.rows.tuple_of(change.returning.exprs, frame)} {loop} if row is not None]"
+        )
+
+
+def _reads_after_writes(bound: BoundStatement) -> bool:
+    """Whether the statement or a trigger may write before the last table is read."""
+    change = bound.change
+    if change is None or len(bound.changes) > 1 or change.row.firing is None:
+        return True
+    later = change.returning, change.conflict if isinstance(change, Insert) else None
+    firing = change.row.firing
+    return any(isinstance(node, (Scan, CteScan)) for node in walk(as_tuple(later))) or any(
+        one.timing == "BEFORE" and not one.for_each_row and not set(one.events).isdisjoint(firing.events)
+        for one, _ in firing.own.triggers
+    )

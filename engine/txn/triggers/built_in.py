@@ -1,0 +1,36 @@
+"""The trigger functions that need no CREATE FUNCTION."""
+
+from collections.abc import Callable
+from typing import Final
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
+from exdbsql.schema.errors import OperationalError
+
+_PROTOCOL_VIOLATED: Final = "39P01"
+
+
+def _suppress_redundant_updates(call: TriggerCall) -> TriggerFunction:
+    for holds, when in (
+        (call.event == "UPDATE", "on update"),
+        (call.trigger.timing == "BEFORE", "before update"),
+        (call.trigger.for_each_row, "for each row"),
+    ):
+        if not holds:
+            raise OperationalError(f"{call.trigger.function}: must be called {when}", sqlstate=_PROTOCOL_VIOLATED)
+    formats = [kind.format for _, kind in call.row_type.attributes or ()]
+
+    def is_same(old: Row, new: Row) -> bool:
+        """Equal values can differ, as 1.0 and 1.00 do."""
+        return all(
+            a is b or (a is not None and b is not None and text(a) == text(b))
+            for a, b, text in zip(old, new, formats, strict=True)
+        )
+
+    return lambda txn, old, new: None if old and new and is_same(old, new) else new
+
+
+BUILT_IN: Final[dict[str, Callable[[TriggerCall], TriggerFunction]]] = {
+    "suppress_redundant_updates_trigger": _suppress_redundant_updates,
+}
+"""By name, what makes the function for one trigger. `schema.model.triggers` lists the same names for DDL."""

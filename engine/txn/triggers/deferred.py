@@ -1,0 +1,124 @@
+"""The events of deferred constraint triggers, which fire at the commit or at SET CONSTRAINTS ... IMMEDIATE."""
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.routine_host import TriggerFunction
+from exdbsql.engine.txn.triggers.relations import CompiledTrigger
+from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.sqlstate import OBJECT_IN_USE
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+EVENT_BYTES: Final = 120
+"""The memory of a queued event, without its rows."""
+
+DeferredEvent = tuple[CompiledTrigger, Row | None, Row | None]
+
+
+class DeferredEvents(NamedTuple):
+    """An immutable list, so that a savepoint can keep it. `total` and `relations` include the earlier events."""
+
+    earlier: "DeferredEvents | None"
+    events: list[DeferredEvent]
+    total: int
+    relations: frozenset[str]
+
+
+def check_memory(txn: "Transaction", events: int) -> None:
+    """Raise OperationalError 53200 if the writes, the deferred events and so many more pass the memory limit."""
+    if txn.counts_memory:
+        size = EVENT_BYTES * (events + (txn.deferred_events.total if txn.deferred_events else 0))
+        txn._database.check_growth([(one.store, one.writes) for one in txn.overlays], txn.bytes_bound + size, size)
+
+
+def defer(txn: "Transaction", events: list[DeferredEvent]) -> None:
+    """Add events to the transaction's queue."""
+    earlier = txn.deferred_events
+    total, relations = (0, frozenset[str]()) if earlier is None else (earlier.total, earlier.relations)
+    names = {event[0].call.trigger.relation for event in events}
+    relations = relations if names <= relations else relations | names
+    txn.deferred_events = DeferredEvents(earlier, events, total + len(events), relations)
+
+
+def _in_order(queue: DeferredEvents | None) -> Iterator[DeferredEvent]:
+    parts = []
+    while queue is not None:
+        parts.append(queue.events)
+        queue = queue.earlier
+    for events in reversed(parts):
+        yield from events
+
+
+def fire_deferred(txn: "Transaction", *, at_commit: bool) -> None:
+    """Fire all deferred events, or those that are no longer deferred. That includes the events that they cause."""
+    while True:
+        due: list[DeferredEvent] = []
+        kept: list[DeferredEvent] = []
+        for event in _in_order(txn.deferred_events):
+            (due if at_commit or not txn.deferral.defers(event[0].call.trigger) else kept).append(event)
+        if not due:
+            return
+        txn.deferred_events = None
+        if kept:
+            defer(txn, kept)
+        _fire(txn, due)
+
+
+def _fire(txn: "Transaction", events: list[DeferredEvent]) -> None:
+    functions: dict[CompiledTrigger, TriggerFunction | None] = {}
+    txn.trigger_depth += 1
+    try:
+        for trigger, old, new in events:
+            if trigger not in functions:
+                functions[trigger] = _current_function(txn, trigger)
+            if (function := functions[trigger]) is not None:
+                function(txn, old, new)
+            if preempted:
+                give_way()
+    finally:
+        txn.trigger_depth -= 1
+
+
+def _current_function(txn: "Transaction", queued: CompiledTrigger) -> TriggerFunction | None:
+    """The function of a trigger that may have been renamed since its event. None if the trigger was dropped."""
+    before = queued.call.trigger
+    triggers = txn.dictionary.triggers.get(before.relation, ())
+    found = [one for one in triggers if one.name == before.name]
+    found = found or [one for one in triggers if replace(one, name=before.name) == before]
+    return CompiledTrigger(queued.call._replace(trigger=found[0]), None).function(txn, {}) if found else None
+
+
+def check_not_in_use(txn: "Transaction", tables: Collection[str], command: str) -> None:
+    """Raise OperationalError 55006 if a running statement changes one of the tables, or it has deferred events."""
+    for name in tables:
+        if name in txn.changing:
+            reason = "it is being used by active queries in this session"
+        elif txn.deferred_events is not None and name in txn.deferred_events.relations:
+            reason = "it has pending trigger events"
+        else:
+            continue
+        raise OperationalError(f'cannot {command} "{bare_name(name)}" because {reason}', sqlstate=OBJECT_IN_USE)
+
+
+def check_definitions_kept(txn: "Transaction", before: Dictionary) -> None:
+    """After DDL, apply `check_not_in_use` to the tables that it has changed."""
+    after = txn.dictionary
+    for name in (*txn.changing, *(txn.deferred_events.relations if txn.deferred_events else ())):
+        if (table := before.tables.get(name)) is None:
+            continue
+        states = {one.name: one.firing for one in after.triggers.get(name, ())}
+        if name not in after.tables and after.table_by_id(table.id) is None:
+            check_not_in_use(txn, (name,), "DROP TABLE")
+        elif after.tables.get(name) != table or any(
+            states.get(one.name, one.firing) != one.firing for one in before.triggers.get(name, ())
+        ):
+            check_not_in_use(txn, (name,), "ALTER TABLE")
+        elif len(after.indexes_of(name)) > len(before.indexes_of(name)):
+            check_not_in_use(txn, (name,), "CREATE INDEX")

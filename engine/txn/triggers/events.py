@@ -1,0 +1,83 @@
+"""The queue of one statement's AFTER events.
+
+The order is PostgreSQL's. Each changed row fires its triggers by name, and foreign keys count as triggers. The rows that
+a referential action changes join the end of the queue. An AFTER STATEMENT event that has not fired moves behind them.
+"""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.routine_host import TriggerFunction
+from exdbsql.engine.txn.triggers import deferred
+from exdbsql.engine.txn.triggers.relations import CompiledTrigger, EventTriggers
+from exdbsql.schema.base.preemption import give_way, preempted
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+RowEvent = tuple[Key, Row | None, Row | None, Sequence[CompiledTrigger]]
+"""The new key, the old and the new row, and the AFTER triggers whose conditions hold."""
+
+
+class Transition:
+    """What one statement does to one relation with one event.
+
+    Attributes:
+        is_closed: a trigger has seen the rows, so further changes count as another statement.
+        statement_event: the AFTER STATEMENT event that is to fire.
+    """
+
+    __slots__ = ("functions", "is_closed", "new_rows", "old_rows", "statement_event")
+
+    def __init__(self) -> None:
+        self.old_rows: list[Row] = []
+        self.new_rows: list[Row] = []
+        self.is_closed = False
+        self.statement_event: Events | None = None
+        self.functions: dict[CompiledTrigger, TriggerFunction] = {}
+
+    def function(self, txn: "Transaction", trigger: CompiledTrigger) -> TriggerFunction:
+        """The function of a trigger, with its transition tables."""
+        function = self.functions.get(trigger)
+        if function is None:
+            definition = trigger.call.trigger
+            named = ((definition.old_table, self.old_rows), (definition.new_table, self.new_rows))
+            tables = {name: rows for name, rows in named if name is not None}
+            self.is_closed |= bool(tables)
+            function = self.functions[trigger] = trigger.function(txn, tables)
+        return function
+
+
+class Events(NamedTuple):
+    """Consecutive row events of one kind. `store` is None for a view and for an AFTER STATEMENT event."""
+
+    triggers: EventTriggers
+    transition: Transition
+    store: TableStore | None
+    rows: list[RowEvent]
+
+
+def applying(
+    txn: "Transaction", triggers: Sequence[CompiledTrigger], old: Row | None, new: Row | None
+) -> list[CompiledTrigger]:
+    """The triggers whose conditions hold."""
+    return [one for one in triggers if one.condition is None or one.condition(txn, old, new)]
+
+
+def fire(txn: "Transaction", transition: Transition, rows: Sequence[RowEvent]) -> None:
+    """Call or defer the triggers of events."""
+    functions = transition.functions
+    txn.trigger_depth += 1
+    try:
+        for _, old, new, triggers in rows:
+            for trigger in triggers:
+                if trigger.call.trigger.is_deferrable and txn.deferral.defers(trigger.call.trigger):
+                    deferred.defer(txn, [(trigger, old, new)])
+                else:
+                    (functions.get(trigger) or transition.function(txn, trigger))(txn, old, new)
+            if preempted:
+                give_way()
+    finally:
+        txn.trigger_depth -= 1

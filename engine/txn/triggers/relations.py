@@ -1,0 +1,95 @@
+"""The compiled triggers of a table or view, and their selection for one event."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
+from exdbsql.engine.txn.triggers.built_in import BUILT_IN
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.triggers import Event
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+_FOREIGN_KEYS: Final = "RI_ConstraintTrigger"
+"""PostgreSQL enforces foreign keys with triggers whose names begin like this."""
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class CompiledTrigger:
+    """A trigger for one event. ``condition(txn, old, new)`` is its WHEN clause."""
+
+    call: TriggerCall
+    condition: Callable[["Transaction", Row | None, Row | None], bool] | None
+
+    @property
+    def is_early(self) -> bool:
+        """Whether it fires before the checks and actions of foreign keys."""
+        return self.call.trigger.name < _FOREIGN_KEYS
+
+    def function(self, txn: "Transaction", transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
+        """The function, for the rest of one statement."""
+        name = self.call.trigger.function
+        if name in BUILT_IN and name not in txn.dictionary.routines:
+            return BUILT_IN[name](self.call)
+        host = txn.given_values.host
+        assert host is not None, "only sessions run statements with triggers"
+        return host.trigger(self.call, transition_tables)
+
+
+class EventTriggers:
+    """The triggers that one event on one relation fires, each group in the order of names.
+
+    Attributes:
+        before_row: for a view, the INSTEAD OF triggers.
+        generated: the positions of the generated columns.
+    """
+
+    def __init__(self, table: Table, event: Event, triggers: Sequence[CompiledTrigger]) -> None:
+        def group(*, after: bool, row: bool) -> tuple[CompiledTrigger, ...]:
+            kind = after, row
+            return tuple(t for t in triggers if (t.call.trigger.timing == "AFTER", t.call.trigger.for_each_row) == kind)
+
+        self.key = table.name, event
+        self.event = event
+        self.is_empty = not triggers
+        self.before_statement, self.before_row = group(after=False, row=False), group(after=False, row=True)
+        self.after_statement, self.after_row = group(after=True, row=False), group(after=True, row=True)
+        self.has_transition_tables = any(t.call.trigger.old_table or t.call.trigger.new_table for t in triggers)
+        self.has_after_conditions = any(t.condition for t in self.after_row)
+        self.has_early = any(t.is_early for t in self.after_row)
+        self.generated = frozenset(at for at, column in enumerate(table.columns) if column.generated is not None)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class RelationTriggers:
+    """The triggers of a relation.
+
+    Attributes:
+        generated_from: for each generated column, the columns that it reads.
+    """
+
+    table: Table
+    triggers: tuple[CompiledTrigger, ...] = ()
+    generated_from: tuple[tuple[str, frozenset[str]], ...] = ()
+    _selected: dict[tuple[Event, tuple[str, ...], bool], EventTriggers] = field(default_factory=dict)
+
+    def select(self, event: Event, columns: tuple[str, ...], is_replica: bool) -> EventTriggers:
+        """The enabled triggers for an event. `columns` are those that an UPDATE names."""
+        found = self._selected.get(key := (event, columns, is_replica))
+        if found is None:
+            states = ("always", "replica" if is_replica else "origin")
+            chosen = [t for t in self.triggers if t.call.event == event and t.call.trigger.firing in states]
+            if event == "UPDATE":
+                changed = self._with_generated(columns)
+                chosen = [t for t in chosen if not t.call.trigger.columns or changed & {*t.call.trigger.columns}]
+            found = self._selected[key] = EventTriggers(self.table, event, chosen)
+        return found
+
+    def _with_generated(self, columns: tuple[str, ...]) -> set[str]:
+        """After a BEFORE trigger, every generated column counts as updated."""
+        calls = [one.call for one in self.triggers]
+        any_column = any(c.event == "UPDATE" and c.trigger.timing == "BEFORE" and c.trigger.for_each_row for c in calls)
+        return {*columns, *(name for name, read in self.generated_from if any_column or not read.isdisjoint(columns))}
