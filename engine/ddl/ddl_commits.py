@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
-from exdbsql.engine.ddl.definitions import SchemaChange, finish_definitions, install_schema_change
+from exdbsql.engine.ddl.definitions import SchemaChange, finish_definitions, install_schema_change, with_new_triggers
 from exdbsql.engine.ddl.rehearsal import completing
 from exdbsql.engine.ddl.resolution import catch_up, resolve
 from exdbsql.engine.ddl.schema_change import check_references, prepare_schema_change
@@ -255,8 +255,10 @@ def apply_with_ddl(
     except Error as error:
         abort_entry(database, position, prepared)
         return error
+    triggered = with_new_triggers(database.dictionary, schema_change)
     install_schema_change(database, schema_change)
-    rewritten = [store for store, _ in schema_change.rebuilt_tables.values() if store.kind is REPLICATED]
+    replaced = (store for store, _ in schema_change.rebuilt_tables.values())
+    rewritten = [store for store in dict.fromkeys((*replaced, *triggered)) if store.kind is REPLICATED]
     mark: Mapping[Key, Row | None] = {REWRITTEN: None}
     database.certification.remember(position, origin_node, [(store, mark) for store in rewritten])
     if prepared is not None and prepared.definitions is not None and prepared.definitions.renumber is not None:

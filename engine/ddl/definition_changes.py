@@ -6,7 +6,14 @@ from dataclasses import replace
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable, ValidateConstraint
-from exdbsql.schema.model.ddl_statements import AlterDatabase, AlterSchema, AlterTable, DdlStatement, SetSchema
+from exdbsql.schema.model.ddl_statements import (
+    AlterDatabase,
+    AlterRoutine,
+    AlterSchema,
+    AlterTable,
+    DdlStatement,
+    SetSchema,
+)
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Column, IndexDef, Table
@@ -64,7 +71,7 @@ def _adds_generated(before: Table, after: Table) -> bool:
 
 def only_renames(step: DdlStatement) -> bool:
     """Whether an action only renames something, and so needs no row validation."""
-    if isinstance(step, (SetSchema, AlterSchema, AlterDatabase)):
+    if isinstance(step, (SetSchema, AlterSchema, AlterDatabase, AlterRoutine)):
         return True
     return isinstance(step, AlterTable) and all(
         isinstance(action, RenameColumn | RenameConstraint | RenameTable) for action in step.actions

@@ -7,7 +7,7 @@ commit.
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Protocol
 
 from exdbsql.engine.ddl.node_local_rows import another_origin, followed, former_table
@@ -25,6 +25,7 @@ from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.triggers import Trigger
 
 
 class ReservationHolder(Protocol):
@@ -231,6 +232,8 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
         if store in schema_change.added:
             database.memory_used += store.size
         database.rebuilt_at = max(database.rebuilt_at, store.rebuilt_at)
+    for store in with_new_triggers(database.dictionary, schema_change):
+        store.renamed_at = version
     database.tables_by_id = schema_change.stores
     database.tables = schema_change.tables
     database.links = schema_change.links
@@ -244,6 +247,21 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
         if name not in made.databases:
             database.on_database_removed(name)
     database.dictionary = made
+
+
+def with_new_triggers(before: Dictionary, schema_change: SchemaChange) -> list[TableStore]:
+    """The tables on which a trigger begins to fire. Their earlier writers must not commit, as after a rename."""
+    made = schema_change.made
+    return [
+        schema_change.stores[made.tables[name].id]
+        for name in sorted(before.triggers.changed_keys(made.triggers))
+        if name in made.tables and not _effects(made, name) <= _effects(before, name)
+    ]
+
+
+def _effects(dictionary: Dictionary, table: str) -> set[Trigger]:
+    triggers = dictionary.triggers.get(table, ())
+    return {replace(one, name="", comment=None) for one in triggers if one.firing != "disabled"}
 
 
 def _move_what_is_set_aside(old: TableStore, anew: TableStore, change: RowChange | None) -> None:

@@ -9,17 +9,21 @@ from exdbsql.engine.ddl.definition_changes import checked_indexes, is_same_table
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
-from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, StorageSetting, ValidateConstraint
+from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetFiring, StorageSetting, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
     AlterTable,
+    AlterTrigger,
     CreateIndex,
+    CreateTrigger,
     CreateView,
     DdlStatement,
     DropIndex,
     DropTable,
+    DropTrigger,
 )
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.table import ForeignKey, ReferentialAction, Table
 
@@ -57,6 +61,10 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
                 [index.table],
                 modes.SHARE_UPDATE_EXCLUSIVE_LOCK if is_concurrent(statement) else modes.SHARE_LOCK,
             )
+        case CreateTrigger(trigger):
+            names, mode = [trigger.relation], modes.SHARE_ROW_EXCLUSIVE_LOCK
+        case AlterTrigger(relation=name) | DropTrigger(relation=name):
+            names, mode = [name], modes.ACCESS_EXCLUSIVE_LOCK
         case DropTable():
             names, mode = list(statement.names), modes.ACCESS_EXCLUSIVE_LOCK
         case DropIndex():
@@ -86,7 +94,9 @@ def indexed_tables(before: Dictionary, made: Dictionary) -> dict[int, bool]:
 def _mode_of(action: AlterAction) -> int:
     if isinstance(action, ValidateConstraint | StorageSetting):
         return modes.SHARE_UPDATE_EXCLUSIVE_LOCK
-    if isinstance(action, AddConstraint) and isinstance(action.constraint, ForeignKey):
+    if isinstance(action, SetFiring) or (
+        isinstance(action, AddConstraint) and isinstance(action.constraint, ForeignKey)
+    ):
         return modes.SHARE_ROW_EXCLUSIVE_LOCK
     return modes.ACCESS_EXCLUSIVE_LOCK
 
@@ -102,6 +112,9 @@ def implied_locks(before: Dictionary, made: Dictionary) -> dict[int, int]:
             locks[old.id] = modes.ACCESS_EXCLUSIVE_LOCK
         elif not is_same_table(old, new) or made.indexes_of(new.name) != before.indexes_of(old.name):
             locks[old.id] = modes.SHARE_ROW_EXCLUSIVE_LOCK
+    for name in before.triggers.changed_keys(made.triggers):
+        if name in before.tables:
+            locks.setdefault(before.tables[name].id, modes.SHARE_ROW_EXCLUSIVE_LOCK)
     for old, new in changed:
         had, has = _parents(before, old), _parents(made, new)
         for parents, mode in ((has - had, modes.SHARE_ROW_EXCLUSIVE_LOCK), (had - has, modes.ACCESS_EXCLUSIVE_LOCK)):
@@ -131,7 +144,7 @@ def _parents(dictionary: Dictionary, table: Table | None) -> Counter[int]:
 
 
 def name_locks(before: Dictionary, made: Dictionary) -> dict[str, int]:
-    """The lock modes by name for new relations, for changed types, and for the types of changed tables."""
+    """The lock modes by name for new relations, for changed types and routines, and for those that changes use."""
     changed = [new for old, new in changed_tables(before, made) if new is not None and new != old]
     types = [column.domain or column.type.element or column.type for table in changed for column in table.columns]
     names = [
@@ -141,7 +154,11 @@ def name_locks(before: Dictionary, made: Dictionary) -> dict[str, int]:
         *before.views.changed_keys(made.views),
     ]
     known, now = before.relation_names(), made.relation_names()
+    entries = [(part, key) for part, key, _, _ in changed_entries(parts_of(before), parts_of(made))]
+    called = {term[1] for entry in entries for term in made.terms_of(*entry) if term[0] == "routine"}
     return {
+        **{f"routine {name}": modes.SHARED for name in sorted(called) if name in before.routines},
+        **{f"{part[:-1]} {key}": modes.EXCLUSIVE for part, key in entries if part in ("routines", "triggers")},
         **{f"type {kind.name}": modes.SHARED for kind in types if kind.name in before.types},
         **{
             f"type {name}": modes.EXCLUSIVE

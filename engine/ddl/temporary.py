@@ -29,29 +29,42 @@ from exdbsql.schema.changes.type_rules import dependents_of
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import (
     AlterDomain,
     AlterIndex,
+    AlterRoutine,
     AlterSequence,
     AlterTable,
+    AlterTrigger,
     AlterType,
     AlterView,
     CommentOn,
+    CommentOnRoutine,
+    CommentOnTrigger,
     CreateIndex,
+    CreateRoutine,
     CreateSequence,
     CreateTable,
+    CreateTrigger,
     CreateView,
     DdlStatement,
     Drop,
     DropIndex,
+    DropRoutine,
     DropSequence,
     DropTable,
+    DropTrigger,
     DropType,
     DropView,
     NoEffect,
+    TriggerStatement,
 )
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.table import OnCommit
 from exdbsql.schema.sqlstate import DUPLICATE_TABLE, INVALID_TABLE_DEFINITION, UNDEFINED_TABLE
 
@@ -95,8 +108,25 @@ def for_temporary(statement: DdlStatement, temporary: PrivateCatalog | None, bel
             if key.kind in ("TYPE", "SCHEMA", "DATABASE") or not _is_known(key.name, known.relation_names()):
                 return None
             return replace(statement, key=replace(key, name=_plain(key.name)))
+        case CreateRoutine(routine):
+            return statement if routine.is_temporary else None
+        case AlterRoutine(target) | CommentOnRoutine(target):
+            return statement if Routine(target.name).is_temporary else None
+        case DropRoutine(names):
+            sorts = {Routine(one.name).is_temporary for one in names}
+            if len(sorts) > 1:
+                raise NotSupportedError("dropping temporary and permanent routines in one statement is not supported")
+            return statement if sorts == {True} else None
+        case CreateTrigger(trigger):
+            is_ours = _is_known(trigger.relation, known.relation_names())
+            return replace(statement, trigger=replace(trigger, relation=_plain(trigger.relation))) if is_ours else None
+        case AlterTrigger(_, name) | DropTrigger(_, name) | CommentOnTrigger(_, name):
+            return replace(statement, relation=_plain(name)) if _is_known(name, known.relation_names()) else None
         case CreateView(view):
             reads_ours = not read_relations(view.query).isdisjoint({*known.tables, *known.views})
+            reads_ours |= bool(known.routines) and any(
+                call.stored("") in known.routines for call in calls_in(view.query)
+            )
             if not (view.is_temporary or reads_ours or view.name.startswith(_PREFIX)):
                 return None
             return replace(statement, view=replace(view, name=_plain(view.name), is_temporary=True))
@@ -114,7 +144,7 @@ def split_drop(statement: DdlStatement, temporary: PrivateCatalog | None) -> lis
 
 
 def changes_used_type(statement: DdlStatement, temporary: PrivateCatalog | None) -> bool:
-    """Whether a statement drops or alters a type that a temporary object uses. It then applies to both catalogs."""
+    """Whether a statement drops or alters a type or routine that a temporary object uses. It applies to both then."""
     names: tuple[str, ...]
     match statement:
         case DropType():
@@ -123,6 +153,9 @@ def changes_used_type(statement: DdlStatement, temporary: PrivateCatalog | None)
             names = (statement.name,)
         case AlterDomain():
             names = (statement.old.name,)
+        case DropRoutine() | AlterRoutine() if temporary is not None:
+            targets = statement.names if isinstance(statement, DropRoutine) else (statement.target,)
+            return bool(temporary.dictionary.dependents(*(("routine", one.name) for one in targets)))
         case _:
             return False
     return temporary is not None and any(dependents_of(name, temporary.dictionary) for name in names)
@@ -179,10 +212,29 @@ def execute_temporary(
     before = temporary or no_temporary_tables()
     if isinstance(statement, CreateView):
         return _with_view(before, statement, below)
+    if isinstance(statement, CreateRoutine | CommentOnRoutine | TriggerStatement):
+        return _with_code(before, statement, below)
+    if isinstance(statement, DropRoutine | AlterRoutine):  # The roles are not in this dictionary.
+        merged_dictionary(below, before.dictionary).with_ddl(statement)
+        statement = replace(
+            statement, role=SUPERUSER, **({"if_exists": True} if isinstance(statement, DropRoutine) else {})
+        )
     dictionary = with_borrowed(before.dictionary, below, statement)
     after = execute_privately(transaction, replace(before, dictionary=dictionary), Step(statement, ""))
     own = without_borrowed(after.dictionary)
     return replace(after, base=own, dictionary=own, steps=())
+
+
+def _with_code(
+    before: PrivateCatalog, statement: CreateRoutine | CommentOnRoutine | TriggerStatement, below: Dictionary
+) -> PrivateCatalog:
+    """The temporary objects with a changed routine or trigger, which may use any object that the session sees."""
+    seen = merged_dictionary(below, before.dictionary)
+    made = seen.with_ddl(statement)
+    changes = changed_entries(parts_of(seen), parts_of(made))
+    values = {(part, key): new for part, key, _, new in changes if part in ("routines", "triggers", "objects")}
+    own = before.dictionary.changed(**with_entries(before.dictionary, values))
+    return replace(before, base=own, dictionary=own)
 
 
 def _with_view(before: PrivateCatalog, statement: CreateView, below: Dictionary) -> PrivateCatalog:
@@ -220,14 +272,15 @@ def rows_to_forget(temporary: PrivateCatalog) -> list[TableStore]:
 
 
 def without_objects(temporary: PrivateCatalog) -> PrivateCatalog:
-    """The temporary tables, without views and sequences."""
-    own = temporary.dictionary.changed(views={}, sequences={})
+    """The temporary tables, without views, sequences and routines."""
+    own = temporary.dictionary.changed(views={}, sequences={}, routines={}, triggers={}, access=NO_DEFINITIONS.access)
     return replace(temporary, base=own, dictionary=own)
 
 
 def is_empty(temporary: PrivateCatalog) -> bool:
     """Whether there is nothing temporary."""
-    return not (temporary.tables or temporary.dictionary.views or temporary.dictionary.sequences)
+    own = temporary.dictionary
+    return not (temporary.tables or own.views or own.sequences or own.routines)
 
 
 def names_to_drop(temporary: PrivateCatalog) -> tuple[str, ...]:

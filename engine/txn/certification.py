@@ -5,7 +5,7 @@ transaction is aborted if:
 
 1. The log changed a key that it wrote, after its snapshot position.
 2. Its snapshot is more than `WINDOW` positions old, and so outside the history.
-3. One of its tables was dropped or has a different shape.
+3. One of its tables was dropped, has a different shape, or was rewritten or got a trigger after its snapshot.
 4. Another row has one of its unique values at this position. This check is deterministic and has no false conflicts.
 5. It would violate a foreign key at this position, with a value that it has not waived
    (:mod:`exdbsql.engine.txn.foreign_key_checks`).
@@ -45,7 +45,7 @@ SPARE: Final = 1_000_000
 """Keys that may be remembered besides those that have to be, before the memory is gone through."""
 
 REWRITTEN: Final[Key] = ()
-"""No row has this key. The history records it as changed when DDL replaces the rows of a table (R14)."""
+"""No row has this key. The history records it as changed when DDL replaces a table's rows or adds a trigger (R14)."""
 
 _first: Final = itemgetter(0)
 
@@ -248,7 +248,10 @@ def proven_changes(
 
 
 def _lost_against(store: TableStore, writes: Mapping[Key, Row | None], position: int) -> ConflictError | None:
-    """Rule 1."""
+    """Rule 1, and rule 3 for a table that has kept its shape."""
+    mark = store.touched.get(REWRITTEN)
+    if mark is not None and mark[0] > position:
+        return constraints.missing_table_conflict(store.name)
     if len(writes) >= BULK and max(map(_first, filter(None, map(store.touched.get, writes))), default=0) <= position:
         return None
     for key in writes:

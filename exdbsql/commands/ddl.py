@@ -7,6 +7,7 @@ from itertools import pairwise
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.create_table_like import create_table_like
+from exdbsql.commands.routine_ddl import check_code, with_session_settings
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.ddl.table_locks import (
     implied_locks,
@@ -33,7 +34,9 @@ from exdbsql.schema.model.ddl_statements import (
     Drop,
     DropDatabase,
     NamespaceStatement,
+    RoutineStatement,
     SetSchema,
+    TriggerStatement,
     command_tag,
 )
 
@@ -61,9 +64,13 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
         _refuse_hidden(session, ddl.text)
         _drop_both_sorts(session, database, *parts)
         return
+    ddl = with_session_settings(session, ddl)
     if _is_about_temporary(session, ddl):
         if ddl.tag.startswith("CREATE"):
             session.require_create(temporary=True)
+        if isinstance(ddl.statement, RoutineStatement | TriggerStatement):
+            ddl = ddl.executed_by(session.settings.current_user)
+            check_code(session, ddl)
         session.perform(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text), replicated=False)
         return
     session.check_roles()
@@ -81,6 +88,7 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
         session.lock_tables(*_locks_of(session, ddl.statement))
         if is_concurrent(ddl.statement):
             _await_writers(session, ddl.statement)
+    check_code(session, ddl)
     work = partial(_execute_alone, database, ddl) if is_alone else partial(_execute_in_block, ddl)
     session.perform(partial(_cancellably, session, work))
 

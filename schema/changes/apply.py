@@ -26,6 +26,7 @@ from exdbsql.schema.changes.object_renames import rename_index, rename_view
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.ownership import authorize_ddl, set_view_options, with_owners
 from exdbsql.schema.changes.privilege_changes import change_access
+from exdbsql.schema.changes.routine_followers import with_followers
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model import ddl_statements as ddl
@@ -107,4 +108,6 @@ def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     stmt = for_actual_kind(dictionary, stmt)
     authorize_ddl(dictionary, stmt)
     made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
-    return made if made is dictionary else with_owners(dictionary, with_current_types(dictionary, made, stmt), stmt)
+    if made is dictionary:
+        return made
+    return with_owners(dictionary, with_followers(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import sibling_name, split_name
+from exdbsql.schema.changes.routine_renames import with_followed_names
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
 from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
@@ -42,17 +43,18 @@ def moved(dictionary: "Dictionary", **renames: Mapping[str, str]) -> "Dictionary
     move = _Move(dictionary, renames)
     entries = sorted(_affected(dictionary, renames), key=lambda entry: (entry[0], key_to_wire(*entry)))
     new = dict(move.entry(part, key, value_of(dictionary, part, key)) for part, key in entries)
-    return dictionary.changed(**with_entries(dictionary, {**dict.fromkeys(entries), **new}))
+    made = dictionary.changed(**with_entries(dictionary, {**dict.fromkeys(entries), **new}))
+    return with_followed_names(dictionary, made, renames.get("relation", {}), renames.get("type", {}))
 
 
 def _affected(dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]) -> set[Entry]:
-    """The entries that are renamed, and those that refer to one."""
+    """The entries that are renamed, and those that refer to one. Routines and triggers follow later."""
     found: set[Entry] = set()
     for kind, names in renames.items():
         parts, words = _AFFECTED[kind]
         found |= {(part, name) for name in names for part in parts if value_of(dictionary, part, name) is not None}
         found |= dictionary.dependents(*((word, name) for name in names for word in words))
-    return found
+    return {entry for entry in found if entry[0] not in ("routines", "triggers")}
 
 
 class _Move:

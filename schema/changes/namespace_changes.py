@@ -18,6 +18,9 @@ from exdbsql.schema.base.stored_names import (
 from exdbsql.schema.changes.cascades import without_defaults_from
 from exdbsql.schema.changes.moves import moved
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
+from exdbsql.schema.changes.routine_drops import without_routines
+from exdbsql.schema.changes.routine_entries import routines_in
+from exdbsql.schema.changes.routine_renames import with_renamed_routines
 from exdbsql.schema.changes.type_rules import type_missing
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
@@ -74,6 +77,8 @@ def _with_indexes(dictionary: "Dictionary", key: ObjectKey) -> list[str]:
 
 
 def _with_schemas_renamed(dictionary: "Dictionary", schemas: dict[str, str], databases: dict[str, str]) -> "Dictionary":
+    routines = {one: _in_schema(schemas[schema_of(one.name)], one.name) for one in routines_in(dictionary, schemas)}
+    dictionary = with_renamed_routines(dictionary, routines) if routines else dictionary
     members = members_of(dictionary, schemas)
     relations, types = (
         {name: _in_schema(schemas[schema_of(name)], name) for name in names if schema_of(name) in schemas}
@@ -98,7 +103,8 @@ def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dicti
     gone = [name for name in statement.names if name in dictionary.schemas or not statement.if_exists]
     for name in gone:
         dictionary.access.require_owner(statement.role, require_schema(dictionary, name))
-        if not statement.cascade and (members := members_of(dictionary, {name})):
+        members = [*members_of(dictionary, {name}), *(f"function {one}" for one in routines_in(dictionary, {name}))]
+        if members and not statement.cascade:
             raise ProgrammingError(
                 f"cannot drop schema {name} because other objects depend on it",
                 sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
@@ -116,6 +122,7 @@ def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictio
     drops = ("view", ddl.DropView), ("table", ddl.DropTable), ("sequence", ddl.DropSequence), ("type", ddl.DropType)
     for kind, drop in drops:
         made = made.with_ddl(drop(tuple(key.name for key in members if key.kind == kind), True, True))
+    made = without_routines(made, routines_in(made, gone), cascade=True)
     access = replace(
         made.access,
         objects=made.access.objects.without(ObjectKey("schema", name) for name in gone),

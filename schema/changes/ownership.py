@@ -25,7 +25,7 @@ from exdbsql.schema.model.access import (
     schema_key,
 )
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, RenameTable
+from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, RenameTable, SetFiring
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.search_path import missing_schema
 from exdbsql.schema.model.table import ForeignKey
@@ -76,9 +76,17 @@ def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement) -> None
             access.require_owner(user, key)
     for name in (*created, *named) if _adds_name(statement) else ():
         access.require(user, schema_key(name), "CREATE")
+    if isinstance(statement, ddl.AlterTable) and _switches_keys(dictionary, statement):
+        raise denied('permission denied: "RI_ConstraintTrigger" is a system trigger')
     for parent in _referenced(statement):
         if parent in dictionary.tables:
             access.require(user, ObjectKey("table", parent), "REFERENCES")
+
+
+def _switches_keys(dictionary: "Dictionary", statement: ddl.AlterTable) -> bool:
+    table = dictionary.tables.get(statement.name)
+    names_all = any(isinstance(action, SetFiring) and action.includes_keys for action in statement.actions)
+    return names_all and table is not None and bool(table.foreign_keys or dictionary.referencing(table.name))
 
 
 def require_schema(dictionary: "Dictionary", name: str) -> ObjectKey:

@@ -2,15 +2,25 @@
 
 from collections.abc import Sequence
 from itertools import product
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name, stored_schema
+from exdbsql.schema.base.stored_names import (
+    PUBLIC_SCHEMA,
+    SYSTEM_SCHEMAS,
+    TEMPORARY_SCHEMA,
+    bare_name,
+    split_name,
+    stored_schema,
+)
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
+from exdbsql.schema.changes.routine_drops import without_owned_routines
+from exdbsql.schema.changes.routine_entries import routines_in
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import access_actions as actions
 from exdbsql.schema.model.access import (
@@ -18,6 +28,7 @@ from exdbsql.schema.model.access import (
     INITIAL_ACCESS,
     PRIVILEGES,
     PUBLIC,
+    ROUTINE_KINDS,
     SUPERUSER,
     Access,
     Acl,
@@ -37,9 +48,14 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
 )
+from exdbsql.schema.model.routine_lookup import find_routine, matching
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
+
+
+_ROUTINE_WORDS: Final = {"function": ("function", "aggregate"), "procedure": ("procedure",), "routine": ROUTINE_KINDS}
+"""The kinds of routines that a word of GRANT covers."""
 
 
 def change_access(dictionary: "Dictionary", statement: AccessChange) -> "tuple[Dictionary, list[str]]":
@@ -126,9 +142,11 @@ class _Changes(RoleChanges):
         return action.kind in kinds
 
     def _grant(self, action: actions.GrantPrivileges) -> None:
-        if not self._is_supported(action, "table", "sequence", "schema", "database"):
+        if not self._is_supported(action, "table", "sequence", "schema", "database", *_ROUTINE_WORDS):
             return
-        if action.names is None:
+        if action.kind in _ROUTINE_WORDS:
+            keys = self._routine_keys(action)
+        elif action.names is None:
             kinds = ("table", "view") if action.kind == "table" else (action.kind,)
             schemas = [require_schema(self.dictionary, name).name for name in action.schemas]
             keys = [key for key in members_of(self.dictionary, schemas) if key.kind in kinds]
@@ -153,6 +171,20 @@ class _Changes(RoleChanges):
                 )
             self._set_acl(key, Acl(owner, kept))
 
+    def _routine_keys(self, action: actions.GrantPrivileges) -> list[ObjectKey]:
+        schemas = [require_schema(self.dictionary, name).name for name in action.schemas]
+        found = [one for one in routines_in(self.dictionary, schemas) if one.kind in _ROUTINE_WORDS[action.kind]]
+        for name in action.routines:
+            if split_name(name.name)[1] in (*SYSTEM_SCHEMAS, TEMPORARY_SCHEMA) or (
+                not matching(self.dictionary, name) and resolver().is_built_in_function(bare_name(name.name))
+            ):
+                self.notices.append(
+                    "NOTICE: privileges on built-in and temporary functions are not supported, skipping"
+                )
+            else:
+                found.append(find_routine(self.dictionary, name))
+        return [one.key for one in found]
+
     def _grantor(self, key: ObjectKey, wanted: Sequence[str]) -> tuple[str, Sequence[str]]:
         """The user's role with the most of the wanted grant options, and those options."""
         owner, grants = self.access.acl(key)
@@ -164,8 +196,8 @@ class _Changes(RoleChanges):
         return max(((role, [p for p in wanted if (role, p) in options]) for role in roles), key=lambda c: len(c[1]))
 
     def _alter_defaults(self, action: actions.AlterDefaults) -> None:
-        change = action.change
-        if not self._is_supported(change, "table", "sequence"):
+        change = replace(action.change, kind="function") if action.change.kind == "routine" else action.change
+        if not self._is_supported(change, "table", "sequence", "function"):
             return
         grantees, privileges = self.existing(change.grantees, public=True), _privileges(change, change.kind)
         schemas = [require_schema(self.dictionary, name).name for name in action.schemas]
@@ -187,7 +219,11 @@ class _Changes(RoleChanges):
             message = f'WARNING: index "{action.name}" always has the owner of its table'
             self.notices.append(Notice(message, sqlstate.WRONG_OBJECT_TYPE))
             return
-        key = self._find(action.kind, action.name)
+        key = (
+            find_routine(self.dictionary, action.routine).key
+            if action.routine
+            else self._find(action.kind, action.name)
+        )
         self.access.require_owner(self.user, key)
         if not self.existing((action.owner,)) or action.owner == self.access.acl(key).owner:
             return
@@ -234,6 +270,7 @@ class _Changes(RoleChanges):
     def _drop_owned(self, action: actions.DropOwned) -> None:
         roles = action.roles
         owned = self._owned_by(roles)
+        self.dictionary = without_owned_routines(self.dictionary, owned, cascade=action.cascade)
         views = tuple(key.name for key in owned if key.kind == "table" and self.dictionary.tables[key.name].query)
         self.dictionary = self.dictionary.with_ddl(DropMaterializedView(views, True, action.cascade))
         for kind, drop in (("view", DropView), ("table", DropTable), ("sequence", DropSequence), ("type", DropType)):

@@ -1,12 +1,15 @@
 """Applies CREATE, ALTER, DROP and COMMENT for routines. Each function checks its own privileges."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, schema_of, split_name, stored_name
 from exdbsql.schema.changes.ownership import new_acl, require_schema
+from exdbsql.schema.changes.routine_drops import without_routines
+from exdbsql.schema.changes.routine_entries import current, with_routines
+from exdbsql.schema.changes.routine_renames import with_renamed_routines, with_same_calls
 from exdbsql.schema.changes.routine_rules import check_replacement, completed
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
@@ -21,32 +24,9 @@ if TYPE_CHECKING:
 DUPLICATE_FUNCTION = "42723"
 
 
-def with_routines(dictionary: "Dictionary", changes: Mapping[Routine, Routine | None]) -> "Dictionary":
-    """The dictionary with routines replaced, or dropped for None. Their owners and privileges follow."""
-    names = {one.name for pair in changes.items() for one in pair if one is not None}
-    overloads: dict[str, list[Routine]] = {name: [] for name in sorted(names)}
-    for old in (one for name in overloads for one in dictionary.routines.get(name, ())):
-        if (new := changes.get(old, old)) is not None:
-            overloads[new.name].append(new)
-    routines = dictionary.routines.edited(
-        [(name, tuple(kept)) for name, kept in overloads.items() if kept],
-        [name for name, kept in overloads.items() if not kept],
-    )
-    access = dictionary.access
-    moved = {old.key: new for old, new in changes.items() if old.key in access.objects}
-    if moved:
-        lists = {new.key: access.objects[key] for key, new in moved.items() if new is not None}
-        access = replace(access, objects=access.objects.edited(lists.items(), moved.keys() - lists.keys()))
-    return dictionary.changed(routines=routines, access=access)
-
-
 def _require_create(dictionary: "Dictionary", name: str, role: str) -> None:
     if split_name(name)[1] != TEMPORARY_SCHEMA:
         dictionary.access.require(role, require_schema(dictionary, schema_of(name)), "CREATE")
-
-
-def _overload(dictionary: "Dictionary", routine: Routine) -> Routine | None:
-    return next((one for one in dictionary.routines.get(routine.name, ()) if one.signature == routine.signature), None)
 
 
 def _with_settings(routine: Routine, changes: Iterable[ddl.SettingChange]) -> Routine:
@@ -75,7 +55,7 @@ def create_routine(dictionary: "Dictionary", statement: ddl.CreateRoutine) -> "D
     _require_create(dictionary, statement.routine.name, role)
     routine = _with_settings(completed(statement.routine, dictionary), statement.settings)
     _check_options(dictionary, routine, role, sets_leakproof=routine.is_leakproof)
-    if (old := _overload(dictionary, routine)) is not None:
+    if (old := current(dictionary, routine)) is not None:
         if not statement.or_replace:
             message = f'function "{bare_name(old.name)}" already exists with same argument types'
             raise ProgrammingError(message, sqlstate=DUPLICATE_FUNCTION)
@@ -85,13 +65,13 @@ def create_routine(dictionary: "Dictionary", statement: ddl.CreateRoutine) -> "D
     if (acl := new_acl(access, routine.key, role)) != INITIAL_ACCESS.acl(routine.key):
         access = replace(access, objects=access.objects.set(routine.key, acl))
     overloads = (*dictionary.routines.get(routine.name, ()), routine)
-    return dictionary.changed(routines=dictionary.routines.set(routine.name, overloads), access=access)
+    made = dictionary.changed(routines=dictionary.routines.set(routine.name, overloads), access=access)
+    return with_same_calls(dictionary, made, routine)
 
 
 def _owned(dictionary: "Dictionary", name: RoutineName, role: str, *, or_schema: bool = False) -> Routine:
     routine, access = find_routine(dictionary, name), dictionary.access
-    if not routine.is_temporary:
-        access.require(role, schema_key(routine.name), "USAGE")
+    access.require(role, schema_key(routine.name), "USAGE")
     if not (or_schema and access.owns(role, schema_key(routine.name))):
         access.require_owner(role, routine.key)
     return routine
@@ -124,11 +104,11 @@ def alter_routine(dictionary: "Dictionary", statement: ddl.AlterRoutine) -> "Dic
 def _renamed(dictionary: "Dictionary", old: Routine, name: str, role: str) -> "Dictionary":
     _require_create(dictionary, name, role)
     new = replace(old, name=name)
-    if _overload(dictionary, new) is not None:
+    if current(dictionary, new) is not None:
         types = ", ".join(shown_type(one.type) for one in new.inputs)
         message = f'function {bare_name(name)}({types}) already exists in schema "{split_name(name)[1]}"'
         raise ProgrammingError(message, sqlstate=DUPLICATE_FUNCTION)
-    return with_routines(dictionary, {old: new})
+    return with_renamed_routines(dictionary, {old: name})
 
 
 def drop_routines(dictionary: "Dictionary", statement: ddl.DropRoutine) -> "Dictionary":
@@ -137,7 +117,7 @@ def drop_routines(dictionary: "Dictionary", statement: ddl.DropRoutine) -> "Dict
     gone = [_owned(dictionary, name, statement.role, or_schema=True) for name in names]
     for routine in gone if statement.names[0].kind == "function" else ():
         _refuse_aggregate(routine, "Use DROP AGGREGATE to drop aggregate functions.")
-    return with_routines(dictionary, dict.fromkeys(gone)) if gone else dictionary
+    return without_routines(dictionary, gone, cascade=statement.cascade)
 
 
 def comment_on_routine(dictionary: "Dictionary", statement: ddl.CommentOnRoutine) -> "Dictionary":

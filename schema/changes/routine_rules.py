@@ -6,16 +6,19 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.model.routine_lookup import resolved_type
+from exdbsql.schema.model.routine_lookup import resolved_type, support_calls, support_functions
 from exdbsql.schema.model.routine_types import (
     COMPATIBLE_POLYMORPHIC,
     POLYMORPHIC,
     PSEUDO_TYPES,
     SIMPLE_POLYMORPHIC,
     shown_type,
+    user_type_name,
 )
-from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine
+from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Routine
+from exdbsql.schema.types.type_names import parse_type
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -39,7 +42,46 @@ def completed(routine: Routine, dictionary: "Dictionary") -> Routine:
             routine, result=_result(routine, routine.result and resolved_type(dictionary, routine.result))
         )
         _check_pseudo_types(routine)
-    return routine
+        return routine
+    options = replace(routine.aggregation, state_type=resolved_type(dictionary, routine.aggregation.state_type))
+    return _completed_aggregate(replace(routine, aggregation=options), options, dictionary)
+
+
+def _completed_aggregate(routine: Routine, options: Aggregation, dictionary: "Dictionary") -> Routine:
+    state, inputs = options.state_type, [one.type for one in routine.inputs]
+    if state.strip('"') in PSEUDO_TYPES and state not in POLYMORPHIC:
+        raise invalid(f"aggregate transition data type cannot be {state}")
+    check_polymorphic(routine, state, "transition")
+    functions = support_functions(dictionary, routine)
+    results = {}
+    for field, (name, types) in support_calls(routine).items():
+        results[field] = _support_result(dictionary, functions.get(field), name, types)
+        if field != "final" and results[field] != state and state not in POLYMORPHIC:
+            message = f"return type of {field} function {bare_name(name)} is not {shown_type(state)}"
+            raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
+    is_strict = "transition" in functions and functions["transition"].is_strict
+    if is_strict and options.initial is None and inputs[:1] != [state]:
+        raise invalid(
+            "must not omit initial value when transition function is strict and transition type is not compatible with "
+            "input type"
+        )
+    if options.final_extra and "final" in functions and functions["final"].is_strict:
+        raise invalid("final function with extra arguments must not be declared STRICT")
+    if options.initial is not None and state not in POLYMORPHIC and user_type_name(state) is None:
+        parse_type(state).parse(options.initial)
+    return replace(routine, result=results.get("final", state))
+
+
+def _support_result(dictionary: "Dictionary", function: Routine | None, name: str, types: tuple[str, ...]) -> str:
+    """The result type of a function of an aggregate. `function` is None for a built-in one."""
+    if function is not None and function.returns_set:
+        raise ProgrammingError(f"function {function} returns a set", sqlstate=sqlstate.DATATYPE_MISMATCH)
+    if function is not None and (function.result not in POLYMORPHIC or not set(types).isdisjoint(POLYMORPHIC)):
+        return function.result
+    examples = {kind: "integer[]" if kind in ("anyarray", "anycompatiblearray") else "integer" for kind in POLYMORPHIC}
+    arguments = ", ".join(f"NULL::{examples.get(kind, kind)}" for kind in types)
+    found = resolver().result_type(f"{quote_name(name)}({arguments})", dictionary)
+    return types[0] if found == examples.get(types[0]) and found.endswith("[]") else found
 
 
 def _check_order(routine: Routine) -> None:

@@ -1,14 +1,14 @@
 """Applies the statements on triggers, with PostgreSQL's rules. Each function checks its own privileges."""
 
-from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.changes.routine_entries import with_triggers
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import ObjectKey, schema_key
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey, schema_key
 from exdbsql.schema.model.ddl_actions import SetFiring
 from exdbsql.schema.model.expressions import row_references
 from exdbsql.schema.model.routine_lookup import find_routine, written_name
@@ -20,21 +20,18 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
 
-def with_triggers(dictionary: "Dictionary", relation: str, triggers: Iterable[Trigger]) -> "Dictionary":
-    """The dictionary in which a relation has these triggers, or the same one if it has them already."""
-    ordered, known = tuple(sorted(triggers, key=lambda one: one.name)), dictionary.triggers
-    if ordered == known.get(relation, ()):
-        return dictionary
-    return dictionary.changed(triggers=known.set(relation, ordered) if ordered else known.without((relation,)))
-
-
 def _relation_key(dictionary: "Dictionary", name: str, role: str) -> ObjectKey:
     if name not in dictionary.relation_names():
         dictionary.table(name)
     if name not in dictionary.views and (name not in dictionary.tables or dictionary.tables[name].query is not None):
         raise ProgrammingError(f'relation "{name}" cannot have triggers', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
-    dictionary.access.require(role, schema_key(name), "USAGE")
+    dictionary.access.require(_on_relation(dictionary, name, role), schema_key(name), "USAGE")
     return ObjectKey("view" if name in dictionary.views else "table", name)
+
+
+def _on_relation(dictionary: "Dictionary", name: str, role: str) -> str:
+    """The role whose rights to a relation count. A session has all rights to its temporary relations."""
+    return SUPERUSER if (dictionary.tables.get(name) or dictionary.views[name]).is_temporary else role
 
 
 def _split(dictionary: "Dictionary", relation: str, name: str) -> tuple[Trigger | None, list[Trigger]]:
@@ -49,7 +46,7 @@ def _existing(dictionary: "Dictionary", relation: str, name: str, role: str) -> 
     if found is None:
         message = f'trigger "{name}" for table "{relation}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
-    dictionary.access.require_owner(role, key)
+    dictionary.access.require_owner(_on_relation(dictionary, relation, role), key)
     return found, others
 
 
@@ -64,7 +61,7 @@ def create_trigger(dictionary: "Dictionary", statement: ddl.CreateTrigger) -> "D
     key = _relation_key(dictionary, trigger.relation, role)
     table = dictionary.tables.get(trigger.relation)
     _check_kind(trigger, is_view=table is None)
-    dictionary.access.require(role, key, "TRIGGER")
+    dictionary.access.require(_on_relation(dictionary, key.name, role), key, "TRIGGER")
     _check_clauses(trigger)
     _check_transition_tables(trigger, is_view=table is None)
     _check_condition(trigger, table)
@@ -81,8 +78,7 @@ def create_trigger(dictionary: "Dictionary", statement: ddl.CreateTrigger) -> "D
 
 def _check_function(dictionary: "Dictionary", name: str, role: str) -> None:
     function = find_routine(dictionary, RoutineName("routine", name, ()))
-    if not function.is_temporary:
-        dictionary.access.require_use(role, function.key, "EXECUTE")
+    dictionary.access.require_use(role, function.key, "EXECUTE")
     if function.result != "trigger":
         raise _invalid(f"function {written_name(name)} must return type trigger")
 
@@ -191,4 +187,8 @@ def set_firing(dictionary: "Dictionary", table: Table, action: SetFiring) -> "Di
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
     triggers = dictionary.triggers.get(table.name, ())
     made = [replace(one, firing=action.firing) if action.name in (None, one.name) else one for one in triggers]
-    return with_triggers(dictionary, table.name, made)
+    dictionary = with_triggers(dictionary, table.name, made)
+    enforces = action.firing != "disabled" if action.includes_keys else table.enforces_references
+    if enforces == table.enforces_references:
+        return dictionary
+    return dictionary.changed(tables=dictionary.tables.set(table.name, replace(table, enforces_references=enforces)))

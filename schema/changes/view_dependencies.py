@@ -14,6 +14,8 @@ from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.queries import mentioned_names
 from exdbsql.schema.model.references import names_in_string, with_renamed_string
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Table, View
 
 if TYPE_CHECKING:
@@ -38,6 +40,9 @@ class ViewResolver:
     used_columns: Callable[[str, "Dictionary", str], set[str]]
     adapted_query: Callable[[str, "Dictionary", "Dictionary", RelationChange], str]
     bind_expression: Callable[[str, "Dictionary", Table, str | None], None]
+    called_routines: Callable[[StoredText, "Dictionary"], dict[int, Routine]]
+    result_type: Callable[[str, "Dictionary"], str]
+    is_built_in_function: Callable[[str], bool]
 
 
 _resolver: ViewResolver | None = None

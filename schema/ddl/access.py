@@ -8,6 +8,7 @@ import json
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime
+from itertools import count, pairwise, takewhile
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
@@ -16,10 +17,12 @@ from exdbsql.schema.base.passwords import make_verifier, parse_verifier
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.names import read_column_names, read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_setting_value
+from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import access_actions as actions
 from exdbsql.schema.model.access import ATTRIBUTES, SUPERUSER, Access, access_from_wire, access_to_wire
 from exdbsql.schema.model.ddl_statements import AccessChange
+from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.values.session_zone import in_utc
@@ -68,6 +71,9 @@ def is_access_statement(reader: TokenReader) -> bool:
             for symbol, ahead, length in (("(", -1, 1), (".", 0, 2), (")", 0, 1), ("*", 0, 1)):
                 at += length if (token := reader.peek(at + ahead)) is not None and token.is_symbol(symbol) else 0
             return words[at : at + 2] == ["owner", "to"]
+        case ["alter", kind, *_] if kind in ROUTINE_KINDS:
+            tokens = list(takewhile(bool, map(reader.peek, count())))
+            return any(a and b and a.is_word("owner") and b.is_word("to") for a, b in pairwise(tokens))
     return False
 
 
@@ -82,6 +88,7 @@ class AccessParser:
         self.may_store_both_forms: Callable[[], bool] = lambda: True
         self._database = database
         self._schemas: tuple[str, ...] = ()
+        self._routines: list[RoutineName] = []
         self._reader = reader
         self._user = current_user
         self._session_user = session_user
@@ -125,6 +132,10 @@ class AccessParser:
         if kind == "materialized":
             reader.expect("view")
             return "alter materialized view", self._owner("table")
+        if kind in ROUTINE_KINDS:
+            routine = read_routine_name(reader, kind)
+            reader.expect("owner", "to")
+            return f"alter {kind}", actions.SetOwner(kind, routine.name, self._role(), routine=routine)
         if kind in _OWNED_KINDS:
             return f"alter {kind}", self._owner("type" if kind == "domain" else kind)
         if verb == "drop":
@@ -289,7 +300,16 @@ class AccessParser:
             raise reader.not_supported("a grantor other than the current user")
         cascade = revoke and self._cascade()
         return actions.GrantPrivileges(
-            kind, names, privileges, grantees, option, revoke, cascade, "" in words, self._schemas
+            kind,
+            names,
+            privileges,
+            grantees,
+            option,
+            revoke,
+            cascade,
+            "" in words,
+            self._schemas,
+            tuple(self._routines),
         )
 
     def _privilege(self) -> str:
@@ -315,6 +335,10 @@ class AccessParser:
         kind = "table" if word is None else word.value
         if kind not in _OTHER_KINDS:
             return kind, self._list(lambda: self._name(kind))
+        if kind in ROUTINE_KINDS:
+            while not self._routines or reader.accept_symbol(","):
+                self._routines.append(read_routine_name(reader, kind))
+            return kind, ()
         while not (reader.next_is("to") or reader.next_is("from")):
             reader.take()
         return kind, ()

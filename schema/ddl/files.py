@@ -11,7 +11,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
 from exdbsql.schema.ddl.parser import located_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError
-from exdbsql.schema.model.ddl_statements import CreateSequence, CreateTable, CreateView, DdlStatement
+from exdbsql.schema.model.ddl_statements import CreateRoutine, CreateSequence, CreateTable, CreateView, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 
 _CLIENT_ENCODING: Final = re.compile(rb"(?i)\bSET\s+client_encoding\s*(?:=|TO)\s*'?([\w-]+)")
@@ -99,6 +99,8 @@ def _is_temporary(stmt: DdlStatement) -> bool:
             return table.is_temporary
         case CreateView(view):
             return view.is_temporary
+        case CreateRoutine(routine):
+            return routine.is_temporary
         case CreateSequence():
             return stmt.is_temporary
     return False
@@ -110,7 +112,7 @@ def _load_text(text: str) -> Dictionary:
         try:
             if _is_temporary(stmt):
                 raise ProgrammingError(
-                    "a schema cannot contain temporary tables, views or sequences",
+                    "a schema cannot contain temporary tables, views, sequences or routines",
                     sqlstate=sqlstate.INVALID_TABLE_DEFINITION,
                 )
             dictionary = dictionary.with_ddl(stmt)

@@ -11,6 +11,7 @@ from exdbsql.schema.model.references import Reference
 from exdbsql.schema.model.routine_lookup import matching, not_unique
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.search_path import STORED_PATH, Names, missing_schema
+from exdbsql.schema.model.stored_calls import Call
 from exdbsql.schema.sqlstate import DUPLICATE_DATABASE, INVALID_TABLE_DEFINITION, UNDEFINED_OBJECT
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -34,6 +35,27 @@ class ResolvingReader(TokenReader):
         self._creates = tokens[0].is_word("create") and self.kind not in ("index", "constraint", *_CODE_KINDS)
         self._is_temporary = bool(self.kind) and not {"temp", "temporary"}.isdisjoint(words[: words.index(self.kind)])
         self._created: dict[tuple[str, ...], str] = {}
+        self.slices: set[tuple[int, int]] = set()
+        """The spans that the parser has taken as text. They include all expressions, queries and bodies."""
+
+    def slice(self, start: int, end: int) -> str:
+        """The text between two offsets."""
+        self.slices.add((start, end))
+        return super().slice(start, end)
+
+    def resolve_call(self, call: Call, offset: int) -> None:
+        """Replace the name in a call, so that it does not depend on the search path."""
+        names, span = self._names, (offset + call.start, offset + call.end)
+        known = names.dictionary.routines
+        if found := [one for one in names.routines(call.parts) if one.takes(call.arguments)]:
+            if found[0].name != call.parts[-1] or len(call.parts) > 2:
+                self.replacements[span] = call.spelled(found[0].name)
+        elif (
+            len(call.parts) == 1
+            and not names.routines(call.parts)
+            and (call.parts[0] in known or call.stored(names.path.database) in known)
+        ):
+            self.replacements[span] = f"pg_catalog.{quote_name(call.parts[0])}"
 
     def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
         """The stored name of a relation or type."""

@@ -25,6 +25,7 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, DdlStatement, DropRoutine, SettingChange
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Argument, Routine
+from exdbsql.schema.model.stored_calls import STATEMENT_WORDS
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -44,7 +45,6 @@ _FLAGS: Final[dict[tuple[str, ...], tuple[str, Any]]] = {
 }
 _OF_PROCEDURES: Final = ("language", "body", "is_security_definer")
 _OTHER_LANGUAGES: Final = ("c", "internal", "plperl", "plpython", "pltcl", "plv8", "pljava", "pllua", "plr", "plsh")
-_STATEMENT_WORDS: Final = ("select", "with", "values", "table", "insert", "update", "delete", "merge")
 
 
 def read_routine_statement(reader: TokenReader) -> DdlStatement | None:
@@ -204,7 +204,7 @@ def _read_standard_body(reader: TokenReader) -> tuple[str, str] | None:
             statements.append(f"SELECT {_read_body_part(reader, is_expression=True)}")
         elif (first := reader.peek()) is None:
             raise reader.syntax_error(expected="END")
-        elif first.kind is TokenKind.WORD and not first.is_word(*_STATEMENT_WORDS):
+        elif first.kind is TokenKind.WORD and not first.is_word(*STATEMENT_WORDS):
             raise NotSupportedError(f"{first.value.upper()} is not yet supported in unquoted SQL function body")
         elif not first.is_symbol(";"):
             statements.append(_read_body_part(reader, is_expression=False))

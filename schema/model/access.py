@@ -11,7 +11,14 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.persistent_map import PersistentMap, persistent
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SYSTEM_SCHEMAS, bare_name, schema_of, split_name
+from exdbsql.schema.base.stored_names import (
+    PUBLIC_SCHEMA,
+    SYSTEM_SCHEMAS,
+    TEMPORARY_SCHEMA,
+    bare_name,
+    schema_of,
+    split_name,
+)
 from exdbsql.schema.errors import ProgrammingError
 
 SUPERUSER: Final = "exdb"
@@ -141,7 +148,7 @@ class Role:
 def initial_acl(kind: str, owner: str, name: str = PUBLIC_SCHEMA) -> Acl:
     """The list of a new object if no default privileges apply."""
     grants = [Grant(owner, privilege, owner) for privilege in PRIVILEGES[kind]]
-    if kind != "schema" or bare_name(name) in (PUBLIC_SCHEMA, *SYSTEM_SCHEMAS):
+    if kind != "schema" or bare_name(name) in (PUBLIC_SCHEMA, TEMPORARY_SCHEMA, *SYSTEM_SCHEMAS):
         grants += [Grant(PUBLIC, privilege, owner) for privilege in _PUBLIC_PRIVILEGES.get(kind, ())]
     return Acl(owner, frozenset(grants))
 

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Any, TypeAlias
 
 from exdbsql.schema.model.access import Access
+from exdbsql.schema.model.routines import RoutineName
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +59,7 @@ class GrantPrivileges:
 
     Attributes:
         names: the objects, or None for all of this kind in `schemas`.
+        routines: the objects in the place of `names`, if they are routines.
         privileges: None for ALL. Privileges on columns are omitted and set `has_columns`.
         option: WITH GRANT OPTION, or GRANT OPTION FOR.
     """
@@ -71,6 +73,7 @@ class GrantPrivileges:
     cascade: bool = False
     has_columns: bool = False
     schemas: tuple[str, ...] = ()
+    routines: tuple[RoutineName, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +93,7 @@ class SetOwner:
     name: str
     owner: str
     if_exists: bool = False
+    routine: RoutineName | None = None
 
 
 @dataclass(frozen=True, slots=True)

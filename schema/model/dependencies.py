@@ -8,8 +8,9 @@
 | ``("column", table, c)``, ``("constraint", table, c)`` | the existence of one column or constraint |
 | ``("owner", table)`` | the owner of a table |
 | ``("type", n)``, ``("schema", n)``, ``("database", n)``, ``("role", n)`` | that object |
+| ``("routine", n)`` | the overloads of a name, apart from their bodies, or that there are none |
 
-The terms "id", "key name", "constraint name", "parent" and "materialized" only serve to find entries.
+The terms "id", "key name", "constraint name", "parent", "materialized" and "indexed calls" only serve to find entries.
 
 `structural_terms` reads the fields of a definition. `textual_terms` parses its SQL text, so a delta carries its result.
 """
@@ -20,12 +21,16 @@ from typing import Any, Final
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, bare_name, schema_of, split_name, stored_name
 from exdbsql.schema.base.tokens import tokenize
-from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Grant
+from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.expressions import referenced_sequences, referenced_types
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.queries import read_relations, types_in_query
-from exdbsql.schema.model.references import expression_references
+from exdbsql.schema.model.references import Reference, code_references, expression_references
+from exdbsql.schema.model.routine_types import user_type_name
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.stored_calls import calls_in
+from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Column, CommentKey, Table
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.composite_types import Composite
@@ -50,7 +55,7 @@ def key_term(table: str, columns: Iterable[str]) -> Term:
 
 def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
     """The terms of an entry that its fields give."""
-    if part in ("tables", "sequences", "views", "types"):
+    if part in ("tables", "sequences", "views", "types", "routines"):
         yield "schema", schema_of(key)
     match part:
         case "tables":
@@ -69,6 +74,14 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
             yield "database", split_name(key)[0]
         case "roles":
             yield from (("role", of) for of in sorted(value.member_of))
+        case "routines":
+            yield from (term for routine in value for term in _routine_terms(routine))
+        case "triggers":
+            yield "columns", key
+            yield from (("routine", trigger.function) for trigger in value)
+        case "objects" if key.kind in ROUTINE_KINDS:
+            yield "routine", key.stored_name
+            yield from _role_terms(value.owner, value.grants)
         case "objects":
             yield key.kind if key.kind in ("schema", "database") else "name", key.name
             yield from _role_terms(value.owner, value.grants)
@@ -97,6 +110,12 @@ def _type_terms(declared: Iterable[SqlType]) -> Iterator[Term]:
         yield from ((word, relation_of(made.name)) for word in ("type", "columns")[: 1 + is_row_type])
 
 
+def _routine_terms(routine: Routine) -> Iterator[Term]:
+    yield from ((word, name) for name in filter(None, map(user_type_name, routine.types)) for word in ("type", "name"))
+    if (options := routine.aggregation) is not None:
+        yield from (("routine", name) for name in (options.transition, options.final, options.combine) if name)
+
+
 def _comment_terms(key: CommentKey) -> Iterator[Term]:
     yield key.kind.lower() if key.kind in ("SCHEMA", "DATABASE") else "name", key.name
     if key.part:
@@ -109,7 +128,13 @@ def _role_terms(owner: str, grants: Iterable[Grant]) -> list[Term]:
 
 
 def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
-    """The relations and types that the expressions or the query of an entry may name."""
+    """The relations, types and routines that the expressions or the query of an entry may name."""
+    for stored in texts_of(part, value):
+        database = split_name(key)[0]
+        yield from (("routine", call.stored(database)) for call in calls_in(stored.text))
+        yield from [("indexed calls", "")] * (part == "indexes" and bool(calls_in(stored.text)))
+        for reference in code_references(stored.text) if part in ("routines", "triggers") else ():
+            yield from _reference_terms(reference, database)
     texts: list[str | None] = []
     if part == "tables":
         texts = [text for column in value.columns for text in (column.default, column.generated)]
@@ -138,8 +163,12 @@ def expression_terms(text: str, database: str) -> tuple[Term, ...]:
 def _token_terms(text: str, database: str) -> Iterator[Term]:
     """The names that a rename or a move would rewrite."""
     for reference in expression_references(tokenize(text)):
-        *_, schema, name = PUBLIC_SCHEMA, *reference.parts
-        word = "type" if reference.kind == "type" else "name"
-        yield word, name
-        if SEPARATOR not in name:
-            yield word, stored_name(database, schema, name)
+        yield from _reference_terms(reference, database)
+
+
+def _reference_terms(reference: Reference, database: str) -> Iterator[Term]:
+    *_, schema, name = PUBLIC_SCHEMA, *reference.parts
+    word = {"type": "type", "relation": "columns"}.get(reference.kind, "name")
+    yield word, name
+    if SEPARATOR not in name:
+        yield word, stored_name(database, schema, name)

@@ -274,7 +274,9 @@ class Dictionary:
     def _definitions(self) -> Definitions:
         without_ids = {name: replace(table, id=0) for name, table in self.tables.items()}
         sequences = {name: replace(made, id=0) for name, made in self.sequences.items()}
-        return Definitions(self.types, without_ids, self.indexes, sequences, self.views, self.comments)
+        return Definitions(
+            self.types, without_ids, self.indexes, sequences, self.views, self.comments, self.routines, self.triggers
+        )
 
     def relation_names(self) -> RelationNames:
         """The names of all tables, indexes, keys, sequences and views. They share one namespace."""

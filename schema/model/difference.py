@@ -12,7 +12,10 @@ from exdbsql.schema.model.printer import (
     foreign_key_sql,
     unique_key_sql,
 )
+from exdbsql.schema.model.routine_printer import create_routine_sql, routine_comment_sql, trigger_sql
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, UniqueKey, View
+from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.types.sql_types import SqlType
 
 Named = TypeVar("Named")
@@ -27,6 +30,8 @@ class Definitions(NamedTuple):
     sequences: Mapping[str, Sequence]
     views: Mapping[str, View]
     comments: Mapping[CommentKey, str]
+    routines: Mapping[str, tuple[Routine, ...]]
+    triggers: Mapping[str, tuple[Trigger, ...]]
 
 
 class Sides(NamedTuple):
@@ -48,6 +53,7 @@ def differences(mine: Definitions, theirs: Definitions, sides: Sides) -> list[st
         *_compare(mine.sequences, theirs.sequences, "sequence {}", sides, _printed(_sequence)),
         *_compare(mine.views, theirs.views, "view {}", sides, _printed(create_view_sql)),
         *_compare(_comments(mine), _comments(theirs), "comment on {}", sides, _printed(repr)),
+        *_compare(_code(mine), _code(theirs), "{}", sides, _printed(str)),
     ]
 
 
@@ -83,6 +89,8 @@ def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> l
     )
     if not lines and mine.column_names != theirs.column_names:
         lines.append(f"{what}: the column order differs")
+    if mine.enforces_references != theirs.enforces_references:
+        lines.append(f"{what}: foreign keys are disabled {sides.there if mine.enforces_references else sides.here}")
     if mine.primary_key != theirs.primary_key:
         lines.append(_both(what, f"primary key {_key(mine.primary_key)}", _key(theirs.primary_key), sides))
     lines += _compare(
@@ -108,6 +116,16 @@ def _sequence(sequence: Sequence) -> str:
 
 def _comments(made: Definitions) -> dict[str, str]:
     return {f"{key.kind.lower()} {key.name}{'.' if key.part else ''}{key.part}": t for key, t in made.comments.items()}
+
+
+def _code(made: Definitions) -> dict[str, str]:
+    routines = {
+        f"{one.kind} {one}": "; ".join([create_routine_sql(one), *routine_comment_sql(one)])
+        for group in made.routines.values()
+        for one in group
+    }
+    triggers = (one for group in made.triggers.values() for one in group)
+    return routines | {f"trigger {one.name} on {one.relation}": "; ".join(trigger_sql(one)) for one in triggers}
 
 
 def _key(key: UniqueKey | None) -> str:

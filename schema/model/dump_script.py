@@ -10,15 +10,18 @@ from typing import Any, Final
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
-from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Grant, ObjectKey, initial_acl
+from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.printer import add_foreign_key_sql, check_sql
+from exdbsql.schema.model.routine_printer import routine_name_sql
+from exdbsql.schema.model.routine_script import triggers_sql
 from exdbsql.schema.model.script import dictionary_sql, tables_in_order, views_in_order
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import CommentKey, Table, TableKind, View
 from exdbsql.schema.types.domain_types import Domain
 
 _SETTINGS: Final = ("SET client_encoding = 'UTF8';", "SET search_path = public;", "SET TIME ZONE 'UTC';")
+_KINDS_IN_GRANT: Final = {"VIEW": "TABLE", "AGGREGATE": "FUNCTION"}
 
 
 class DumpScript:
@@ -32,7 +35,7 @@ class DumpScript:
     def __init__(self, dictionary: Dictionary, database: str) -> None:
         self.names = Names(dictionary, SearchPath(database, (PUBLIC_SCHEMA,)))
         self._database = database
-        parts = ("tables", "indexes", "types", "sequences", "views")
+        parts = ("tables", "indexes", "types", "sequences", "views", "routines", "triggers")
         own: dict[str, Any] = {part: self._own(getattr(dictionary, part)) for part in parts}
         self._dictionary = Dictionary(**own, schemas=frozenset(), databases=PersistentMap())
         stored = {name: _loadable(table) for name, table in own["tables"].items() if table.query is None}
@@ -42,8 +45,9 @@ class DumpScript:
         return {name: made for name, made in sorted(objects.items()) if split_name(name)[0] == self._database}
 
     def before_rows(self) -> Iterator[str]:
-        """Schemas, types, sequences, tables, indexes and views."""
+        """Schemas, types, routines, sequences, tables, indexes and views."""
         yield from _SETTINGS
+        yield from ["SET check_function_bodies = off;"] * bool(self._dictionary.routines)
         yield "BEGIN;"  # a cluster accepts a unique index on a LOCAL or DISTRIBUTED table only with its table
         schemas = self.names.schemas
         if PUBLIC_SCHEMA not in schemas:
@@ -57,14 +61,16 @@ class DumpScript:
         }
         tables = own.tables.updated((table.name, table) for table in self.tables)
         yield from map(
-            self.names.shown_sql, dictionary_sql(replace(own, tables=tables, types=own.types.updated(types)))
+            self.names.shown_sql,
+            dictionary_sql(replace(own, tables=tables, types=own.types.updated(types)), with_triggers=False),
         )
         yield "COMMIT;"
 
     def after_rows(self, upcoming: Mapping[int, int]) -> Iterator[str]:
-        """Constraints, sequence positions, comments, privileges and refreshes. `upcoming` has values by sequence ID."""
+        """Constraints, triggers, sequence positions, comments, privileges and refreshes. `upcoming` is by sequence ID."""
         own, shown = self._dictionary, self.names.shown
         yield from map(self.names.shown_sql, self._remaining_constraints())
+        yield from map(self.names.shown_sql, triggers_sql(own))
         for name, sequence in own.sequences.items():
             if (value := upcoming.get(sequence.id, sequence.start)) != sequence.start:
                 last = min(max(value, sequence.minimum), sequence.maximum)
@@ -130,11 +136,17 @@ class DumpScript:
     def _object_privileges(self, key: ObjectKey) -> Iterator[str]:
         owner, grants = self.names.dictionary.access.acl(key)
         kind = key.kind.upper()
-        name = self._name(kind, key.name)
+        routines = self._dictionary.routines.get(key.stored_name, ()) if key.kind in ROUTINE_KINDS else ()
+        routine = next((one for one in routines if one.key == key), None)
+        name = (
+            self.names.shown_sql(routine_name_sql(routine)).partition(" ")[2] if routine else self._name(kind, key.name)
+        )
         if owner != SUPERUSER and not (kind == "SEQUENCE" and self._dictionary.sequences[key.name].owned_by):
             yield f"ALTER {self._kind(kind, key.name)} {name} OWNER TO {quote_name(owner)};"
         initial = initial_acl(key.kind, owner, key.name).grants
-        yield from _changes(f"{'TABLE' if kind == 'VIEW' else kind} {name}", initial, grants)
+        yield from _changes(
+            f"{_KINDS_IN_GRANT.get(kind, kind)} {name.replace('(*)', '()') if routine else name}", initial, grants
+        )
 
 
 def _loadable(table: Table) -> Table:

@@ -3,7 +3,8 @@
 1. Each entry that the delta writes is unchanged. That includes the absence of the names that it takes.
 2. Whatever these entries depend on (:mod:`exdbsql.schema.model.dependencies`) is unchanged.
 3. Whatever the delta drops or changes has no new or changed dependent.
-4. The roles that ran the statements have lost no right to the objects.
+4. No routine or type changes beside a new index that calls a routine, because a body may use any of them.
+5. The roles that ran the statements have lost no right to the objects.
 
 Facts are compared by value, through digests. Nodes therefore need no history, and a change that was undone is no conflict.
 """
@@ -17,23 +18,29 @@ from typing import Any, Final
 
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.errors import ConflictError
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, schema_key
+from exdbsql.schema.model.access import ROUTINE_KINDS, SUPERUSER, ObjectKey, database_key, schema_key
 from exdbsql.schema.model.dependencies import key_term
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_from_wire, key_to_wire, value_to_wire
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.parts import value_of
+from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.wire import column_to_wire
 
 NUMBERED_PARTS: Final = ("tables", "sequences", "roles")
-_ONLY_FOR_LOOKUPS: Final = frozenset(("id", "key name", "constraint name", "parent", "materialized"))
+_ONLY_FOR_LOOKUPS: Final = frozenset(("id", "key name", "constraint name", "parent", "materialized", "indexed calls"))
 _OWNED_KINDS: Final = {"tables": "table", "sequences": "sequence", "views": "view", "types": "type"}
+_NEEDED_BY_DDL: Final = ("CREATE", "USAGE", "REFERENCES", "TRIGGER", "EXECUTE")
 _NOUNS: Final = {
     **_OWNED_KINDS,
     "databases": "database",
     "schemas": "schema",
     "indexes": "index",
+    "routines": "routine",
+    "code": "a routine or type",
+    "routine indexes": "an index that calls a routine",
+    "triggers": "the triggers of",
     "roles": "role",
     "members": "role",
     "comments": "the comment on",
@@ -105,7 +112,7 @@ def preconditions_of(
     for part, key, old, new in changes:
         needed.append((part, *key_to_wire(part, key)))
         needed += _needs(after, part, key, old, new)
-        objects += _guarded_objects(part, key, new)
+        objects += _guarded_objects(part, key, old, new)
         for term in dict.fromkeys(_provided(before, part, key, old, new)):
             if (state := states(term)) != _state(after, term):
                 needed.append(term)
@@ -123,6 +130,10 @@ def _needs(after: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterat
     """What an entry depends on. Views and memberships count transitively, so that two deltas cannot close a cycle."""
     terms = after.terms_of(part, key)
     yield from (term for term in terms if term[0] not in _ONLY_FOR_LOOKUPS)
+    if part == "indexes" and new is not None and _calls_routine(after, key):
+        yield "code", ""
+    if part in ("routines", "types"):
+        yield "routine indexes", ""
     if part == "roles" and new is not None:
         yield from (("members", of) for of in new.member_of if old is None or of not in old.member_of)
     seen, todo = {key}, list(terms) if part == "views" else []
@@ -133,6 +144,12 @@ def _needs(after: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterat
             yield word, name
 
 
+def _calls_routine(dictionary: Dictionary, index: str) -> bool:
+    return any(
+        term[0] == "routine" and term[1] in dictionary.routines for term in dictionary.terms_of("indexes", index)
+    )
+
+
 def _provided(before: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterator[Term]:
     """The terms whose state the change of an entry may affect."""
     if part in ("tables", "indexes", "sequences", "views", "types"):
@@ -141,6 +158,8 @@ def _provided(before: Dictionary, part: str, key: Any, old: Any, new: Any) -> It
         yield "columns", key
     if part in ("types", "schemas", "databases", "roles"):
         yield _NOUNS[part], key
+    if part == "routines":
+        yield "routine", key
     if part == "objects" and key.kind == "table":
         yield "owner", key.name
     if part == "indexes" and old is not None and old.unique and old.is_plain:
@@ -155,7 +174,7 @@ def _provided(before: Dictionary, part: str, key: Any, old: Any, new: Any) -> It
         yield from (("constraint", key, name) for name in old.constraint_names if name not in kept)
 
 
-def _guarded_objects(part: str, key: Any, new: Any) -> Iterator[ObjectKey]:
+def _guarded_objects(part: str, key: Any, old: Any, new: Any) -> Iterator[ObjectKey]:
     """The objects on which the change of an entry may have needed a right."""
     if part in _OWNED_KINDS:
         yield from (ObjectKey(_OWNED_KINDS[part], key), schema_key(key))
@@ -163,6 +182,11 @@ def _guarded_objects(part: str, key: Any, new: Any) -> Iterator[ObjectKey]:
         yield from (ObjectKey("table", foreign.parent) for foreign in new.foreign_keys)
     if part == "indexes":
         yield from (schema_key(key), *([] if new is None else [ObjectKey("table", new.table)]))
+    if part == "routines":
+        yield from (schema_key(key), *(routine.key for routine in old or ()))
+    if part == "triggers":
+        yield from (schema_key(key), ObjectKey("table", key), ObjectKey("view", key))
+        yield from (Routine(trigger.function).key for trigger in new or ())
     if part == "schemas":
         yield from (ObjectKey("schema", key), database_key(key))
     if part == "databases":
@@ -176,13 +200,15 @@ def _rights(dictionary: Dictionary, role: str, key: ObjectKey) -> frozenset[str]
     access = dictionary.access
     if role not in access.roles:
         return frozenset()
-    rights = {privilege for privilege in ("CREATE", "USAGE", "REFERENCES") if access.allows(role, key, privilege)}
+    rights = {privilege for privilege in _NEEDED_BY_DDL if access.allows(role, key, privilege)}
     rights |= access.roles[role].attributes & {"superuser", "createrole", "createdb"}
     rights |= {f"member of {of}" for of in access.memberships(role)}
     return frozenset(rights | {"owner"} if access.owns(role, key) and _exists(dictionary, key) else rights)
 
 
 def _exists(dictionary: Dictionary, key: ObjectKey) -> bool:
+    if key.kind in ROUTINE_KINDS:
+        return any(routine.key == key for routine in dictionary.routines.get(key.stored_name, ()))
     return value_of(dictionary, f"{key.kind}s", key.name) is not None
 
 
@@ -225,6 +251,17 @@ def _state(dictionary: Dictionary, term: Term) -> tuple[int, Any]:
             return _NOTHING if table is None or data is None else (table.id, data)
         case "type":
             return _entry_state(dictionary, "types", name)
+        case "code":
+            parts = [(part, sorted(getattr(dictionary, part).items())) for part in ("routines", "types")]
+            return 0, [value_to_wire(part, value) for part, entries in parts for _, value in entries]
+        case "routine indexes":
+            indexes = (
+                sorted(dictionary.references.keys(("indexed calls", ""), "indexes")) if dictionary.routines else ()
+            )
+            return 0, [_entry_state(dictionary, "indexes", one) for one in indexes if _calls_routine(dictionary, one)]
+        case "routine":
+            overloads = dictionary.routines.get(name, ())
+            return 0, [[one.kind, one.signature, one.result, one.volatility] for one in overloads] or None
         case "schema" | "database":
             return 0, _exists(dictionary, ObjectKey(word, name)) or None
         case "role":

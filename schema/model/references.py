@@ -3,11 +3,13 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name, quote_text
-from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, split_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.model.queries import parse_stored_query, table_nodes
+from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.search_path import STORED_PATH, Names, split_identifiers
+from exdbsql.schema.model.stored_calls import calls_in, trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.type_names import is_built_in
@@ -78,7 +80,11 @@ def expression_references(tokens: Sequence[Token]) -> Iterator[Reference]:
 
 def query_references(text: str, offset: int = 0) -> Iterator[Reference]:
     """The relations and qualifiers of the query that begins at `offset`."""
-    root = parse_stored_query(text[offset:])
+    for start, root in trees(text[offset:]):
+        yield from _tree_references(text, root, offset + start)
+
+
+def _tree_references(text: str, root: nodes.Node, offset: int) -> Iterator[Reference]:
     for table in table_nodes(root):
         yield Reference("relation", table.parts, offset + table.start, offset + table.end)
     for node in walk(root):
@@ -87,6 +93,18 @@ def query_references(text: str, offset: int = 0) -> Iterator[Reference]:
             *_, last, _, _ = tokenize(text[start : offset + node.end])
             parts = node.parts if isinstance(node, nodes.Star) else node.parts[:-1]
             yield Reference("qualifier", parts, start, start + last.end)
+
+
+@text_cache(1024)
+def code_references(text: str) -> tuple[Reference, ...]:
+    """The relations and types that a body, a condition or the default of an argument names."""
+    relations = (
+        Reference("relation", table.parts, offset + table.start, offset + table.end)
+        for offset, tree in trees(text)
+        for table in table_nodes(tree)
+    )
+    found = (*expression_references(tokenize(text)), *relations)
+    return tuple(one for one in found if len(one.parts) < 2 or one.parts[-2] not in SYSTEM_SCHEMAS)
 
 
 def _rewritten(text: str, new_name: Callable[[Reference], str | None], *, query: bool) -> str:
@@ -106,7 +124,16 @@ def shown_text(text: str, names: Names, *, query: bool = False) -> str:
         exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)
         return names.shown(stored) if exists else None
 
-    return _rewritten(text, shown, query=query)
+    text = _rewritten(text, shown, query=query)
+    calls = ((call, call.stored(names.path.database)) for call in (calls_in(text) if known.routines else ()))
+    return replaced(
+        text,
+        {
+            (call.start, call.end): names.shown_routine(stored, qualified=len(call.parts) > 1)
+            for call, stored in calls
+            if stored in known.routines
+        },
+    )
 
 
 def names_in_string(text: str, name: str) -> list[Reference]:

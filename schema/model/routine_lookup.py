@@ -8,8 +8,8 @@ from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dependencies import user_type
-from exdbsql.schema.model.routine_types import shown_type, user_type_name, user_type_text
-from exdbsql.schema.model.routines import Routine, RoutineName
+from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type, user_type_name, user_type_text
+from exdbsql.schema.model.routines import Argument, Routine, RoutineName
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -44,9 +44,8 @@ def matching(dictionary: "Dictionary", wanted: RoutineName) -> list[Routine]:
     if wanted.arguments is None:
         kinds = {"function": ("function", "aggregate"), "procedure": ("procedure",)}.get(wanted.kind)
         return [one for one in overloads if kinds is None or one.kind in kinds]
-    if any(missing_type(dictionary, one.type) for one in wanted.arguments):
-        return []
-    types = [resolved_type(dictionary, one.type) for one in wanted.arguments if one.mode != "out"]
+    written = [one.type for one in wanted.arguments if one.mode != "out"]
+    types = [resolved_type(dictionary, text) if text.endswith("%TYPE") else text for text in written]
     may_list_all = wanted.kind in ("procedure", "routine") and not wanted.has_modes
     return [
         routine
@@ -54,6 +53,34 @@ def matching(dictionary: "Dictionary", wanted: RoutineName) -> list[Routine]:
         if [one.type for one in routine.inputs] == types
         or (may_list_all and routine.kind == "procedure" and [one.type for one in routine.arguments] == types)
     ]
+
+
+def support_calls(routine: Routine) -> dict[str, tuple[str, tuple[str, ...]]]:
+    """The name and the argument types of each function of an aggregate, by the field of `Aggregation`."""
+    if (options := routine.aggregation) is None:
+        return {}
+    state, inputs = options.state_type, tuple(one.type for one in routine.inputs)
+    found = {
+        "transition": (options.transition, (state, *inputs)),
+        "final": (options.final, (state, *(inputs if options.final_extra else ()))),
+        "combine": (options.combine, (state, state)),
+    }
+    return {field: (name, types) for field, (name, types) in found.items() if name is not None}
+
+
+def support_functions(dictionary: "Dictionary", routine: Routine) -> dict[str, Routine]:
+    """Those functions of an aggregate that are routines. An exact match comes before a polymorphic one."""
+    found = {}
+    for field, (name, types) in support_calls(routine).items():
+        functions = [one for one in dictionary.routines.get(name, ()) if one.kind == "function"]
+        fitting = [one for one in functions if len(one.inputs) == len(types) and all(map(_fits, one.inputs, types))]
+        if fitting:
+            found[field] = min(fitting, key=lambda one: one.signature != ", ".join(types))
+    return found
+
+
+def _fits(argument: Argument, given: str) -> bool:
+    return argument.type in (given, *POLYMORPHIC) or (argument.type, given) == ("text", "character varying")
 
 
 def written_name(stored: str) -> str:

@@ -85,10 +85,22 @@ class Routine:
         prefix = "" if schema == "public" else f"{quote_name(schema)}."
         return f"{prefix}{quote_name(name)}({','.join(shown_type(one.type) for one in self.inputs)})"
 
+    def takes(self, count: int) -> bool:
+        """Whether a call may have this number of arguments."""
+        inputs = self.inputs
+        required = sum(one.default is None for one in inputs)
+        return required <= count and (count <= len(inputs) or any(one.mode == "variadic" for one in inputs))
+
     @property
     def signature(self) -> str:
         """The input types, which identify an overload."""
         return ", ".join(one.type for one in self.inputs)
+
+    @property
+    def types(self) -> tuple[str, ...]:
+        """All types that the definition declares."""
+        state = () if self.aggregation is None else (self.aggregation.state_type,)
+        return (*(one.type for one in self.arguments), self.result, *state)
 
     @property
     def key(self) -> ObjectKey:

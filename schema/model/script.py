@@ -1,7 +1,8 @@
 """Prints a dictionary as a DDL script in dependency order.
 
-The order is databases, schemas, types, sequences, tables with their indexes, sequence owners, views and comments. A table follows the
-tables that it references. Foreign keys that close a cycle are added at the end.
+The order is databases, schemas, types, sequences, tables with their indexes, sequence owners, views, triggers and
+comments. A table follows the tables that it references. Foreign keys that close a cycle are added at the end.
+:mod:`exdbsql.schema.model.routine_script` places the routines.
 """
 
 from collections.abc import Mapping
@@ -20,6 +21,7 @@ from exdbsql.schema.model.printer import (
     sequence_owner_sql,
 )
 from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.routine_script import Item, triggers_sql, with_routines_sql
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.table import ForeignKey, Table, View
 from exdbsql.schema.types.composite_types import Composite
@@ -30,7 +32,7 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
 
-def dictionary_sql(dictionary: "Dictionary") -> list[str]:
+def dictionary_sql(dictionary: "Dictionary", *, with_triggers: bool = True) -> list[str]:
     """The statements of the script; one text may hold several that belong together."""
     identities = {
         s.name: s
@@ -38,33 +40,35 @@ def dictionary_sql(dictionary: "Dictionary") -> list[str]:
         if s.owned_by and dictionary.tables[s.owned_by[0]].column(s.owned_by[1]).identity is not None
     }
     free = [made for name, made in sorted(dictionary.sequences.items()) if name not in identities]
-    script = _namespaces_sql(dictionary)
     types = dict(sorted(dictionary.types.items()))
     absent = set(dictionary.tables)
-    script += _types_sql(types, absent)
-    script += [f"{create_sequence_sql(made)};" for made in free]
+    items = _types_sql(types, absent)
+    items += [Item(f"{create_sequence_sql(made)};", "sequences", made.name) for made in free]
     ordered, later = tables_in_order({name: t for name, t in dictionary.tables.items() if t.query is None})
     for table in ordered:
-        script.append(create_table_sql(table, dictionary.indexes_of(table.name), identities.values()))
+        sql = create_table_sql(table, dictionary.indexes_of(table.name), identities.values())
         absent.remove(table.name)
-        script += _types_sql(types, absent)
-    script += [f"{add_foreign_key_sql(dictionary.tables[name], key)};" for name, key in later]
-    script += [f"{sequence_owner_sql(made)};" for made in free if made.owned_by is not None]
+        items += [Item(sql, "tables", table.name), *_types_sql(types, absent)]
+    items += [Item(f"{add_foreign_key_sql(dictionary.tables[name], key)};") for name, key in later]
+    items += [Item(f"{sequence_owner_sql(made)};") for made in free if made.owned_by is not None]
     materialized = {name: View(name, t.query) for name, t in dictionary.tables.items() if t.query is not None}
     for view in views_in_order({**dictionary.views, **materialized}):
         if view.name in materialized:
-            script.append(create_table_sql(dictionary.tables[view.name], dictionary.indexes_of(view.name)))
+            sql = create_table_sql(dictionary.tables[view.name], dictionary.indexes_of(view.name))
+            items.append(Item(sql, "tables", view.name))
         else:
-            script.append(f"{create_view_sql(view)};")
+            items.append(Item(f"{create_view_sql(view)};", "views", view.name))
+    script = _namespaces_sql(dictionary) + with_routines_sql(dictionary, items)
+    script += triggers_sql(dictionary) if with_triggers else ()
     comments = sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part))
     return script + [f"{comment_sql(key, text)};" for key, text in comments]
 
 
-def _types_sql(waiting: dict[str, SqlType], absent: set[str]) -> list[str]:
+def _types_sql(waiting: dict[str, SqlType], absent: set[str]) -> list[Item]:
     """Take the types that need no row type of an `absent` table. A type follows those that it contains."""
     ready = [made for made in waiting.values() if absent.isdisjoint(_row_types(made))]
     ready.sort(key=lambda made: len(list(user_types(made))))
-    return [f"{create_type_sql(waiting.pop(made.name))};" for made in ready]
+    return [Item(f"{create_type_sql(waiting.pop(made.name))};", "types", made.name) for made in ready]
 
 
 def _row_types(declared: SqlType) -> set[str]:

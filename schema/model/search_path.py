@@ -28,7 +28,7 @@ from exdbsql.schema.types.sql_types import SqlType
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
-_QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|"(\x01(?:[^"]|"")*)\"""")
+_QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|(?:public\\.)?"(\x01(?:[^"]|"")*)\"""")
 """A stored name inside a string, as nextval takes it, or as an identifier."""
 
 
@@ -63,16 +63,6 @@ def note_names(*stored: str) -> None:
     """Record that the statement being planned depends on what these names mean."""
     if (found := looked_up.get()) is not None:
         found.update(stored)
-
-
-resolved_calls: Final[ContextVar[dict[int, Routine] | None]] = ContextVar("resolved_calls", default=None)
-"""While a stored text is bound, collects the routine of each call by the call's offset."""
-
-
-def note_call(start: int, routine: Routine) -> None:
-    """Record the overload that the binder has chosen for the call at an offset of the text being bound."""
-    if (found := resolved_calls.get()) is not None:
-        found[start] = routine
 
 
 @text_cache(1024)
@@ -196,11 +186,11 @@ class Names:
                 found.setdefault(routine.signature, routine)
         return list(found.values())
 
-    def shown_routine(self, stored: str) -> str:
+    def shown_routine(self, stored: str, *, qualified: bool = False) -> str:
         """A routine's name as SQL text, qualified unless the path finds that name first in its schema."""
         _, schema, name = split_name(stored)
         first = next(filter(self.dictionary.routines.__contains__, self.candidates((name,))), None)
-        return quote_name(name) if first == stored else f"{quote_name(schema)}.{quote_name(name)}"
+        return quote_name(name) if first == stored and not qualified else f"{quote_name(schema)}.{quote_name(name)}"
 
     def _resolve(self, parts: Sequence[str], exists: Callable[[str], bool]) -> str:
         candidates = self.candidates(parts)
@@ -254,6 +244,8 @@ class Names:
             if found[1] is not None:
                 return quote_text(self.shown(found[1].replace("''", "'").replace('""', '"')))
             stored = found[2].replace('""', '"')
+            if stored in known.routines and text.startswith("(", found.end()) and not self.is_relation(stored):
+                return self.shown_routine(stored, qualified=True)
             is_member = stored not in known.types and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
             return quote_name(bare_name(stored)) if is_member else self.shown(stored)
 

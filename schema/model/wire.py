@@ -39,7 +39,8 @@ def table_to_wire(table: Table) -> list[Any]:
         [_key_to_wire(key) for key in table.uniques],
         [[check.name, check.expression, *_validity(check)] for check in table.checks],
         [_foreign_key_to_wire(key) for key in table.foreign_keys],
-        *(() if table.query is None else (table.query, table.is_populated)),
+        *(() if table.query is None and table.enforces_references else (table.query, table.is_populated)),
+        *(() if table.enforces_references else (False,)),
     ]
 
 
@@ -76,7 +77,7 @@ def type_from_wire(packed: Any) -> SqlType:
 def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
     """The table that `table_to_wire` gave; `types` are those of its dictionary."""
     table_id, name, kind, columns, primary_key, uniques, checks, foreign_keys, *materialized = packed
-    query, is_populated = materialized or (None, True)
+    query, is_populated, *enforces_references = materialized or (None, True)
     return Table(
         id=int(table_id),
         name=_text(name),
@@ -88,6 +89,7 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         foreign_keys=tuple(map(_foreign_key_from_wire, foreign_keys)),
         query=_or_none(query),
         is_populated=bool(is_populated),
+        enforces_references=all(enforces_references),
     )
 
 

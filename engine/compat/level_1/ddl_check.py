@@ -29,6 +29,7 @@ _FORMS: Final = {
     "ONLY with parentheses": r"(alter table (if exists )?|create (unique )?index [^(]*\bon )only \(",
     "* after the name of a table": r"(alter table (if exists )?|create (unique )?index [^(]*\bon )\S+ (\. \S+ )*\*",
     "ALTER SEQUENCE ... SET LOGGED": r"alter sequence .* set (un)?logged$",
+    "ALTER DEFAULT PRIVILEGES for functions": r"(as role .*)?alter default privileges .* on (functions|routines) ",
     "DROP EXTENSION": r"drop extension ",
     "this form of CREATE EXTENSION": r"create extension (?!(if not exists plpgsql( with schema pg_catalog)?"
     r"|if not exists pg_stat_statements( with schema public)?|pg_stat_statements)$)",

@@ -94,8 +94,14 @@ def _is_built_in(context: StatementContext, node: syntax.Call) -> bool:
     """Whether a call may mean something other than a routine of the dictionary."""
     if node.schema not in (None, *SYSTEM_SCHEMAS):
         return _is_cast(context, node)
-    tables = (REGISTRY.functions, FORMS, AGGREGATE_NAMES, WINDOW_FUNCTIONS, context.functions, context.aggregates)
-    return any(bare_name(node.name) in names for names in tables) or _is_cast(context, node)
+    name = bare_name(node.name)
+    is_registered = name in context.functions or name in context.aggregates
+    return is_registered or is_built_in_function(name) or _is_cast(context, node)
+
+
+def is_built_in_function(name: str) -> bool:
+    """Whether every database has a function or an aggregate of this name."""
+    return any(name in names for names in (REGISTRY.functions, FORMS, AGGREGATE_NAMES, WINDOW_FUNCTIONS))
 
 
 def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:

@@ -3,6 +3,7 @@
 from typing import Final
 
 from exdbsql.engine.mvcc.definition_compiler import DefinitionCompiler
+from exdbsql.engine.query.binder.calls import is_built_in_function
 from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.engine.query.definitions.expression_checks import (
     bind_expression,
@@ -13,6 +14,7 @@ from exdbsql.engine.query.definitions.expression_checks import (
     default_is_volatile,
 )
 from exdbsql.engine.query.definitions.index_functions import index_function
+from exdbsql.engine.query.definitions.routine_resolution import called_routines, result_type
 from exdbsql.engine.query.definitions.row_functions import (
     accepted_function,
     change_function,
@@ -37,4 +39,13 @@ COMPILER: Final = DefinitionCompiler(
     check_views=check_views,
     check_view=check_view,
 )
-VIEW_RESOLVER: Final = ViewResolver(column_names, resolved_query, used_columns, adapted_query, bind_expression)
+VIEW_RESOLVER: Final = ViewResolver(
+    column_names,
+    resolved_query,
+    used_columns,
+    adapted_query,
+    bind_expression,
+    called_routines,
+    result_type,
+    is_built_in_function,
+)

@@ -168,7 +168,7 @@ UNSUPPORTED = [
     ("create index i on t (a ^backwards)", "operator class"),
     ("create index i on t using ^hnsw (a)", "index method"),
     ("create unique index i on t using ^gin (a)", "a unique index"),
-    ("^create or replace function f()", "CREATE FUNCTION"),
+    ("^create or replace rule r", "CREATE RULE"),
     ("create materialized view v^", "CREATE MATERIALIZED VIEW"),
     ("create schema s ^create table t (a int)", "inside CREATE SCHEMA"),
     ("^truncate t", "TRUNCATE"),

@@ -1,0 +1,92 @@
+"""Tells the dictionary which routines its stored texts call, and checks the defaults of arguments."""
+
+from collections.abc import Iterator
+
+from exdbsql.engine.query.binder.definitions import new_expression, stored_expression
+from exdbsql.engine.query.binder.query import QueryBinder
+from exdbsql.engine.query.binder.routine_calls import typed_call
+from exdbsql.engine.query.binder.row_types import routine_type
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.operators import assigned
+from exdbsql.engine.query.semantics.polymorphism import polymorphism
+from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
+from exdbsql.engine.query.semantics.variables import VariableUses
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import as_table
+from exdbsql.schema.model.expressions import row_references
+from exdbsql.schema.model.references import replaced
+from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.syntax.tree import walk
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.values.session_zone import in_utc
+
+_SELECT = "SELECT "
+
+
+def called_routines(stored: StoredText, dictionary: Dictionary) -> dict[int, Routine]:
+    """The routine of each call in a text, by the call's offset. Raises the errors of binding."""
+    return {
+        offset + node.start: context.called[node]
+        for offset, tree, context in in_utc(lambda: list(_bound(stored, dictionary)))
+        for node in walk(tree)
+        if isinstance(node, syntax.Call) and node in context.called
+    }
+
+
+def _bound(stored: StoredText, dictionary: Dictionary) -> Iterator[tuple[int, syntax.Node, StatementContext]]:
+    text, place, owner, _ = stored
+    if place in ("query", "body"):
+        prefix = _SELECT * (place == "body" and owner.body_form == "return")
+        for sql, offset in split_statements(prefix + text):
+            yield offset - len(prefix), *_bound_query(sql, dictionary, owner if place == "body" else None)
+        return
+    if place == "condition":  # Spaces take the place of NEW and OLD, so that the offsets stay.
+        rows = [node.start for _, column, node in row_references(text) if column is not None]
+        text = replaced(text, {(start, start + 4): " " * 4 for start in rows})
+    name = owner.relation if place == "condition" else owner.table if place == "index" else owner.name
+    table = as_table(owner) if place.startswith("domain") else dictionary.tables.get(name)
+    context, node, _ = stored_expression(text, dictionary, table, 1, "a definition")
+    yield -len(_SELECT), node, context
+
+
+def _bound_query(sql: str, dictionary: Dictionary, routine: Routine | None) -> tuple[syntax.Node, StatementContext]:
+    parsed = parse_statement(sql, in_routine=routine is not None)
+    if not isinstance(parsed.tree, syntax.Query):
+        raise NotSupportedError("a change cannot be bound without its table")
+    if routine is None:
+        context = StatementContext.of(parsed, dictionary, ())
+    else:
+        types = polymorphism([], [])
+        assert types is not None
+        variables = VariableUses(SqlArguments(typed_call(dictionary, routine, types)))
+        context = StatementContext.in_routine(parsed, Names(dictionary, STORED_PATH), variables)
+    context.only_checks = True
+    QueryBinder(context).bind(parsed.tree, None)
+    return parsed.tree, context
+
+
+def result_type(expression: str, dictionary: Dictionary) -> str:
+    """The type of a constant expression, as a routine names it."""
+    return str(new_expression(expression, dictionary, None, 1, "a definition")[2].known_type.unconstrained)
+
+
+def check_defaults(routine: Routine, dictionary: Dictionary) -> None:
+    """Raise the errors of binding, or 42804, unless each default fits its argument."""
+    for one in routine.arguments:
+        if one.default is None:
+            continue
+        context, node, value = new_expression(one.default, dictionary, None, 1, "DEFAULT")
+        try:
+            if one.type not in POLYMORPHIC:
+                in_utc(assigned, context, node, value, base_and_domain(routine_type(dictionary, one.type))[0], "")
+        except ProgrammingError as error:
+            message = f"argument of DEFAULT must be type {shown_type(one.type)}, not type {value.known_type.name}"
+            raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH) from error

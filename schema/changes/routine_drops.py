@@ -1,0 +1,100 @@
+"""Drops routines together with what depends on them, or raises 2BP01."""
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.changes.routine_entries import current, with_routines, with_triggers
+from exdbsql.schema.changes.routine_uses import Use, described, uses_of
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.access import ROUTINE_KINDS, ObjectKey
+from exdbsql.schema.model.ddl_actions import AlterAction, DropColumn, DropConstraint, SetDefault
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.types.domain_types import Domain
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def without_routines(dictionary: "Dictionary", routines: Iterable[Routine], *, cascade: bool) -> "Dictionary":
+    """The dictionary without those of the routines that it has."""
+    gone = list(dict.fromkeys(filter(None, (current(dictionary, one) for one in routines))))
+    if not gone:
+        return dictionary
+    uses = {f"function {one}": [use for use in uses_of(dictionary, one) if use.owner not in gone] for one in gone}
+    if not cascade:
+        require_unused(dictionary, uses)
+    return without_uses(with_routines(dictionary, dict.fromkeys(gone)), [use for of in uses.values() for use in of])
+
+
+def without_owned_routines(dictionary: "Dictionary", owned: Collection[ObjectKey], *, cascade: bool) -> "Dictionary":
+    """The first step of DROP OWNED. The objects that it drops later do not keep a routine."""
+    names = dict.fromkeys(key.stored_name for key in owned if key.kind in ROUTINE_KINDS)
+    gone = [one for name in names for one in dictionary.routines[name] if one.key in owned]
+    going = {key.name for key in owned}
+    if not cascade:
+        uses = {f"function {one}": [u for u in uses_of(dictionary, one) if _holder(u) not in going] for one in gone}
+        require_unused(dictionary, uses)
+    return without_routines(dictionary, gone, cascade=True)
+
+
+def _holder(use: Use) -> str:
+    """The name in the key of the object whose owner owns a use."""
+    owner = use.owner
+    if isinstance(owner, Routine):
+        return owner.key.name
+    return str(owner.relation if isinstance(owner, Trigger) else owner.table if use.place == "index" else owner.name)
+
+
+def require_unused(dictionary: "Dictionary", uses: Mapping[str, Sequence[Use]]) -> None:
+    """Raise 2BP01 if there is a use. The keys describe the dropped objects."""
+    lines = [f"{described(dictionary, use)} depends on {what}" for what, of in uses.items() for use in of]
+    if lines:
+        one, *others = uses
+        what = "desired object(s) because other objects depend on them" if others else f"{one} because other objects depend on it"  # fmt: skip
+        raise ProgrammingError(
+            f"cannot drop {what}",
+            sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+            detail="\n".join(dict.fromkeys(lines)),
+            hint="Use DROP ... CASCADE to drop the dependent objects too.",
+        )
+
+
+def without_uses(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictionary":
+    """The dictionary after CASCADE. An object may have gone with an earlier one."""
+    for use in uses:
+        owner = use.owner
+        if isinstance(owner, Routine):
+            dictionary = without_routines(dictionary, [owner], cascade=True)
+        elif isinstance(owner, Trigger):
+            others = [one for one in dictionary.triggers.get(owner.relation, ()) if one.name != owner.name]
+            dictionary = with_triggers(dictionary, owner.relation, others)
+        elif (statement := _removal(dictionary, use)) is not None:
+            dictionary = dictionary.with_ddl(statement)
+    return dictionary
+
+
+def _removal(dictionary: "Dictionary", use: Use) -> ddl.DdlStatement | None:
+    name, member = use.owner.name, use.member
+    if use.place == "domain check":
+        if not isinstance(old := dictionary.types.get(name), Domain):
+            return None
+        return ddl.AlterDomain(old, replace(old, checks=tuple(c for c in old.checks if c.name != member)))
+    drops = {
+        "query": ddl.DropMaterializedView if name in dictionary.tables else ddl.DropView,
+        "index": ddl.DropIndex,
+        "domain default": ddl.DropType,
+    }
+    if use.place in drops:
+        return drops[use.place]((name,), True, True)
+    if name not in dictionary.tables or (use.place == "default" and not dictionary.tables[name].has_column(member)):
+        return None
+    actions: dict[str, AlterAction] = {
+        "default": SetDefault(member, None),
+        "generated": DropColumn(member, True, True),
+        "check": DropConstraint(member, True),
+    }
+    return ddl.AlterTable(name, (actions[use.place],))

@@ -1,0 +1,146 @@
+"""Keeps stored text, signatures and triggers pointing at the same objects when names change or overloads appear."""
+
+import re
+from collections.abc import Callable, Collection, Mapping
+from typing import TYPE_CHECKING, Any
+
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.changes.routine_entries import with_routines
+from exdbsql.schema.changes.routine_uses import Use, called, database_of, described, entries_with
+from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.model.ddl_statements import AlterDomain
+from exdbsql.schema.model.parts import value_of, with_entries
+from exdbsql.schema.model.queries import table_nodes
+from exdbsql.schema.model.references import code_references, replaced
+from exdbsql.schema.model.routine_lookup import support_functions
+from exdbsql.schema.model.routine_types import user_type_name, user_type_text
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.stored_calls import trees
+from exdbsql.schema.model.stored_texts import Rewrite, StoredText, with_texts
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def with_values(dictionary: "Dictionary", part: str, key: Any, value: Any) -> "Dictionary":
+    """The dictionary in which an entry has a new value. Routines keep their order, and columns follow their domain."""
+    old = value_of(dictionary, part, key)
+    if value == old:
+        return dictionary
+    if part == "types":
+        return dictionary.with_ddl(AlterDomain(old, value))
+    if part == "routines":
+        return with_routines(dictionary, dict(zip(old, value, strict=True)))
+    return dictionary.changed(**with_entries(dictionary, {(part, key): value}))
+
+
+def _with_callers(dictionary: "Dictionary", names: Collection[str], rewrite: Rewrite) -> "Dictionary":
+    for part, key, _ in entries_with(dictionary, *(("routine", name) for name in names)):
+        dictionary = with_values(dictionary, part, key, with_texts(part, value_of(dictionary, part, key), rewrite))
+    return dictionary
+
+
+def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, str]) -> "Dictionary":
+    """The dictionary in which routines have other stored names, in everything that uses them too."""
+    names = {one.name for one in renamed}
+
+    def rewrite(text: StoredText) -> str:
+        edits = {}
+        for call, found in called(dictionary, text, names).items():
+            new_names = {renamed.get(one) for one in found}
+            if len(new_names) > 1:
+                raise _unclear(dictionary, text, f"cannot rename function {found[0]}")
+            if new_name := next(iter(new_names), None):
+                edits[call.start, call.end] = call.spelled(new_name)
+        return replaced(text.text, edits)
+
+    made = _with_callers(dictionary, names, rewrite)
+    trigger_functions = {one.name: name for one, name in renamed.items() if not one.inputs}
+    for part, key, value in entries_with(made, *(("routine", name) for name in names)):
+        if part == "triggers":
+            value = tuple(replace(one, function=trigger_functions.get(one.function, one.function)) for one in value)
+        elif part == "routines":
+            value = tuple(_with_support(dictionary, one, renamed) for one in value)
+        made = with_values(made, part, key, value) if part in ("triggers", "routines") else made
+    new_names = {old.key: name for old, name in renamed.items()}
+    found = (one for name in sorted(names) for one in made.routines[name] if one.key in new_names)
+    return with_routines(made, {one: replace(one, name=new_names[one.key]) for one in found})
+
+
+def _with_support(dictionary: "Dictionary", routine: Routine, renamed: Mapping[Routine, str]) -> Routine:
+    fields = {field: renamed[one] for field, one in support_functions(dictionary, routine).items() if one in renamed}
+    return replace(routine, aggregation=replace(routine.aggregation, **fields)) if routine.aggregation else routine
+
+
+def _unclear(dictionary: "Dictionary", text: StoredText, what: str) -> NotSupportedError:
+    user = described(dictionary, Use(text.owner, text.place, text.member))
+    message = f"{what}, because it would change a call in {user}"
+    return NotSupportedError(message, hint="Define that object again, with arguments of the exact types.")
+
+
+def with_same_calls(before: "Dictionary", made: "Dictionary", routine: Routine) -> "Dictionary":
+    """`made`, whose stored calls a new overload does not capture. Calls of built-in functions get their schema.
+
+    Raises:
+        NotSupportedError: it would take the place of another routine.
+    """
+
+    def rewrite(text: StoredText) -> str:
+        edits = {}
+        former = called(before, text, (routine.name,)) if text.owner != routine else {}
+        for call, found in called(made, text, (routine.name,)).items() if former else ():
+            if routine in found and former[call]:
+                raise _unclear(before, text, f"cannot create function {routine}")
+            if routine in found and len(call.parts) == 1 and resolver().is_built_in_function(bare_name(routine.name)):
+                edits[call.start, call.end] = f"pg_catalog.{quote_name(bare_name(routine.name))}"
+        return replaced(text.text, edits)
+
+    return _with_callers(made, (routine.name,), rewrite)
+
+
+def with_followed_names(
+    before: "Dictionary", made: "Dictionary", relations: Mapping[str, str], types: Mapping[str, str]
+) -> "Dictionary":
+    """`made`, whose routines and triggers use the new stored names of relations and types."""
+    renamed = {**relations, **types}
+
+    def rewrite(text: StoredText) -> str:
+        names = Names(before, STORED_PATH._replace(database=database_of(text)))
+        edits = {}
+        for reference in code_references(text.text):
+            if (new := renamed.get(old := reference.stored(names))) is not None:
+                alias = _alias(text.text, reference.start, bare_name(old)) * (bare_name(old) != bare_name(new))
+                edits[reference.start, reference.end] = reference.spelled(quote_name(new)) + alias
+        return replaced(text.text, edits)
+
+    def new_type(text: str) -> str:
+        new = renamed.get(user_type_name(text) or "")
+        return text if new is None else user_type_text(new) + "[]" * text.endswith("[]")
+
+    terms = [(word, name) for name in renamed for word in ("name", "type", "columns")]
+    for part, key, value in entries_with(made, *terms):
+        if part == "routines":
+            overloads = with_texts(part, value, rewrite)
+            made = with_values(made, part, key, tuple(_with_types(one, new_type) for one in overloads))
+        elif part == "triggers":
+            name = relations.get(key, key)
+            triggers = tuple(replace(one, relation=name) for one in with_texts(part, value, rewrite))
+            made = made.changed(triggers=made.triggers.without((key,)).set(name, triggers))
+    return made
+
+
+def _alias(text: str, start: int, name: str) -> str:
+    """The alias that keeps the old name of the relation at an offset, if the text uses it as a qualifier."""
+    tables = (table for offset, tree in trees(text) for table in table_nodes(tree) if offset + table.start == start)
+    is_needed = any(table.alias is None for table in tables) and re.search(rf"{re.escape(quote_name(name))}\.", text)
+    return f" AS {quote_name(name)}" if is_needed else ""
+
+
+def _with_types(routine: Routine, new_type: Callable[[str], str]) -> Routine:
+    arguments = tuple(replace(one, type=new_type(one.type)) for one in routine.arguments)
+    options = routine.aggregation and replace(routine.aggregation, state_type=new_type(routine.aggregation.state_type))
+    return replace(routine, arguments=arguments, result=new_type(routine.result), aggregation=options)

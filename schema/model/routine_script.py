@@ -1,0 +1,89 @@
+"""Places routines and triggers in the script of a dictionary.
+
+A routine comes as early as its types allow, and before the objects that call it. A body in standard form that names
+other objects could close a cycle. Such a routine is first created with an empty body, and replaced at the end.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING, NamedTuple
+
+from exdbsql.schema.model.dependencies import structural_terms, textual_terms
+from exdbsql.schema.model.lookups import Term
+from exdbsql.schema.model.routine_printer import (
+    create_routine_sql,
+    routine_comment_sql,
+    trigger_sql,
+    unenforced_references_sql,
+)
+from exdbsql.schema.model.routines import Routine
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+class Item(NamedTuple):
+    """The statements that create an entry. With an empty `part`, they only need all earlier items."""
+
+    sql: str
+    part: str = ""
+    name: str = ""
+
+
+def with_routines_sql(dictionary: "Dictionary", items: list[Item]) -> list[str]:
+    """The statements of the items and of the routines, in an order in which a session accepts them."""
+    if not dictionary.routines:
+        return [item.sql for item in items]
+    routines = sorted((one for group in dictionary.routines.values() for one in group), key=lambda one: one.key.name)
+    early = [_without_cycle(dictionary, one) for one in routines]
+    everything = [Item(f"{create_routine_sql(one)};", "routines", one.name) for one in early] + items
+    places: dict[tuple[bool, str], list[int]] = {}
+    for at, item in enumerate(everything):
+        places.setdefault((item.part == "routines", item.name), []).append(at)
+
+    def needed(terms: list[Term]) -> set[int]:
+        return {at for term in terms if len(term) > 1 for at in places.get((term[0] == "routine", term[1]), ())}
+
+    needs = [needed(_terms(one)) - {at} for at, one in enumerate(early)]
+    for at, item in enumerate(items, len(early)):
+        indexes = [("indexes", one.name) for one in dictionary.indexes_of(item.name)]
+        terms = [term for entry in ((item.part, item.name), *indexes) for term in dictionary.terms_of(*entry)]
+        needs.append({one for one in needed(terms) if one < at} if item.part else set(range(len(early), at)))
+    script = [everything[at].sql for at in _in_order(needs, len(early))]
+    pairs = zip(routines, early, strict=True)
+    script += [f"{create_routine_sql(one, or_replace=True)};" for one, first in pairs if one is not first]
+    return script + [f"{sql};" for one in routines for sql in routine_comment_sql(one)]
+
+
+def _terms(routine: Routine) -> list[Term]:
+    found = (term for of in (structural_terms, textual_terms) for term in of("routines", routine.name, (routine,)))
+    return [term for term in found if term[0] != "schema"]
+
+
+def _without_cycle(dictionary: "Dictionary", routine: Routine) -> Routine:
+    if routine.body_form == "string":
+        return routine
+    terms = textual_terms("routines", routine.name, (replace(routine, arguments=()),))
+    is_dependent = any(word != "routine" or name in dictionary.routines for word, name in terms)
+    return replace(routine, body="", body_form="string") if is_dependent else routine
+
+
+def _in_order(needs: list[set[int]], routines: int) -> Iterator[int]:
+    """Each position after those that it needs. A call needs all overloads, so one that is no routine breaks a cycle."""
+    waiting = dict(enumerate(needs))
+    while waiting:
+        before = len(waiting)
+        for at, needed in list(waiting.items()):
+            if not any(one in waiting for one in needed):
+                del waiting[at]
+                yield at
+        if len(waiting) == before:
+            del waiting[first := next((at for at in waiting if at >= routines), min(waiting))]
+            yield first
+
+
+def triggers_sql(dictionary: "Dictionary") -> list[str]:
+    """The statements for all triggers, and for the tables whose foreign keys are disabled."""
+    found = [sql for _, table in sorted(dictionary.tables.items()) for sql in unenforced_references_sql(table)]
+    found += [sql for _, group in sorted(dictionary.triggers.items()) for one in group for sql in trigger_sql(one)]
+    return [f"{sql};" for sql in found]

@@ -1,0 +1,65 @@
+"""Parses any stored text, and finds the calls in it."""
+
+from collections.abc import Iterator
+from itertools import islice, takewhile
+from typing import Final, NamedTuple
+
+from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.overrides import bind_stored
+from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, stored_name
+from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.errors import Error
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.parse import parse_expression, parse_statement
+from exdbsql.schema.syntax.tree import find_all
+
+STATEMENT_WORDS: Final = ("select", "with", "values", "table", "insert", "update", "delete", "merge")
+
+
+class Call(NamedTuple):
+    """The name in a call, with its offsets, and the number of arguments."""
+
+    parts: tuple[str, ...]
+    start: int
+    end: int
+    arguments: int
+
+    def spelled(self, stored: str) -> str:
+        """The text that calls a routine instead. A qualifier keeps built-in functions out of the choice."""
+        return f"{PUBLIC_SCHEMA}." * (len(self.parts) > 1) + quote_name(stored)
+
+    def stored(self, database: str) -> str:
+        """The stored name that a call in a stored text means."""
+        *_, schema, name = PUBLIC_SCHEMA, *self.parts
+        return name if SEPARATOR in name else stored_name(database, schema, name)
+
+
+def trees(text: str) -> Iterator[tuple[int, nodes.Node]]:
+    """The offset and the tree of an expression, a query, or each statement of a body."""
+    for piece, offset in split_statements(text):
+        first = next(scan(piece))
+        if first.is_word(*STATEMENT_WORDS):
+            yield offset, bind_stored(parse_statement, piece).tree
+            continue
+        try:
+            tree: nodes.Node = bind_stored(parse_expression, piece)
+        except Error:
+            if not first.is_symbol("("):
+                raise
+            tree = bind_stored(parse_statement, piece).tree
+        yield offset, tree
+
+
+@text_cache(4096)
+def calls_in(text: str) -> tuple[Call, ...]:
+    """The calls that may mean a routine."""
+    found = []
+    for offset, tree in trees(text) if "(" in text else ():
+        for node in find_all(tree, nodes.Call):
+            tokens = islice(scan(text, offset + node.start), 6)
+            name = list(takewhile(lambda token: not token.is_symbol("("), tokens))[::2]
+            if name and name[-1].value == node.name and not node.is_sql_form and node.schema not in SYSTEM_SCHEMAS:
+                found.append(Call(tuple(one.value for one in name), name[0].start, name[-1].end, len(node.args)))
+    return tuple(found)

@@ -1,0 +1,86 @@
+"""A uniform view of the SQL text in the entries of a dictionary, and of the names in that text."""
+
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple
+
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.triggers import Trigger
+from exdbsql.schema.types.domain_types import Domain
+
+
+class StoredText(NamedTuple):
+    """An expression, a query or a body in standard form.
+
+    Attributes:
+        place: default, generated, check, query, index, domain default, domain check, argument, body or condition.
+        owner: the table, view, index, domain, routine or trigger.
+        member: the name of the column or constraint, if any.
+    """
+
+    text: str
+    place: str
+    owner: Any
+    member: str = ""
+
+
+Rewrite = Callable[[StoredText], str]
+
+
+def texts_of(part: str, value: Any) -> list[StoredText]:
+    """The texts of an entry."""
+    found: list[StoredText] = []
+
+    def collect(one: StoredText) -> str:
+        found.append(one)
+        return one.text
+
+    with_texts(part, value, collect)
+    return found
+
+
+def with_texts(part: str, value: Any, rewrite: Rewrite) -> Any:
+    """The value of an entry with each of its texts rewritten. The string body of a routine is no such text."""
+
+    def new(text: str | None, place: str, member: str = "", owner: Any = value) -> Any:
+        return text and rewrite(StoredText(text, place, owner, member))
+
+    match part:
+        case "tables":
+            return _table(value, new)
+        case "views":
+            return replace(value, query=new(value.query, "query"))
+        case "indexes":
+            columns = tuple(replace(one, expression=new(one.expression, "index")) for one in value.columns)
+            return replace(value, columns=columns, where=new(value.where, "index"))
+        case "types" if isinstance(value, Domain):
+            checks = tuple(c._replace(expression=new(c.expression, "domain check", c.name)) for c in value.checks)
+            return replace(value, default=new(value.default, "domain default"), checks=checks)
+        case "routines":
+            return tuple(_routines(value, new))
+        case "triggers":
+            return tuple(_trigger(one, new) for one in value)
+    return value
+
+
+def _table(table: Table, new: Callable[..., Any]) -> Table:
+    def column(one: Column) -> Column:
+        if one.default is None and one.generated is None:
+            return one
+        default, generated = new(one.default, "default", one.name), new(one.generated, "generated", one.name)
+        return replace(one, default=default, generated=generated)
+
+    checks = tuple(replace(one, expression=new(one.expression, "check", one.name)) for one in table.checks)
+    return replace(table, columns=tuple(map(column, table.columns)), checks=checks, query=new(table.query, "query"))
+
+
+def _routines(overloads: tuple[Routine, ...], new: Callable[..., Any]) -> Iterator[Routine]:
+    for routine in overloads:
+        arguments = tuple(replace(a, default=new(a.default, "argument", owner=routine)) for a in routine.arguments)
+        body = routine.body if routine.body_form == "string" else new(routine.body, "body", owner=routine)
+        yield replace(routine, arguments=arguments, body=body)
+
+
+def _trigger(trigger: Trigger, new: Callable[..., Any]) -> Trigger:
+    return replace(trigger, condition=new(trigger.condition, "condition", owner=trigger))
