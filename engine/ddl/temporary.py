@@ -216,9 +216,7 @@ def execute_temporary(
         return _with_code(before, statement, below)
     if isinstance(statement, DropRoutine | AlterRoutine):  # The roles are not in this dictionary.
         merged_dictionary(below, before.dictionary).with_ddl(statement)
-        statement = replace(
-            statement, role=SUPERUSER, **({"if_exists": True} if isinstance(statement, DropRoutine) else {})
-        )
+        statement = replace(statement, role=SUPERUSER)
     dictionary = with_borrowed(before.dictionary, below, statement)
     after = execute_privately(transaction, replace(before, dictionary=dictionary), Step(statement, ""))
     own = without_borrowed(after.dictionary)

@@ -64,13 +64,13 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
         _refuse_hidden(session, ddl.text)
         _drop_both_sorts(session, database, *parts)
         return
-    ddl = with_session_settings(session, ddl)
+    ddl, text = with_session_settings(session, ddl), ddl.text
     if _is_about_temporary(session, ddl):
         if ddl.tag.startswith("CREATE"):
             session.require_create(temporary=True)
         if isinstance(ddl.statement, RoutineStatement | TriggerStatement):
             ddl = ddl.executed_by(session.settings.current_user)
-            check_code(session, ddl)
+            check_code(session, ddl.statement, text)
         session.perform(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text), replicated=False)
         return
     session.check_roles()
@@ -88,7 +88,7 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
         session.lock_tables(*_locks_of(session, ddl.statement))
         if is_concurrent(ddl.statement):
             _await_writers(session, ddl.statement)
-    check_code(session, ddl)
+    check_code(session, ddl.statement, text)
     work = partial(_execute_alone, database, ddl) if is_alone else partial(_execute_in_block, ddl)
     session.perform(partial(_cancellably, session, work))
 

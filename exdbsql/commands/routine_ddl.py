@@ -3,16 +3,21 @@
 Only the origin of a statement runs them.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.setting_definitions import find_setting
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.query.definitions.routine_resolution import check_defaults
+from exdbsql.engine.routines.compiler import validate_routine
 from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import completed
-from exdbsql.schema.errors import Error
-from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, SettingChange
+from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, DdlStatement, SettingChange
+from exdbsql.schema.model.routine_types import user_type_name
+from exdbsql.schema.model.search_path import Names, split_identifiers
 
 
 def with_session_settings(session: CommandSession, ddl: DdlText) -> DdlText:
@@ -35,16 +40,35 @@ def _checked(session: CommandSession, change: SettingChange) -> SettingChange:
     return change
 
 
-def check_code(session: CommandSession, ddl: DdlText) -> None:
-    """Raise the errors in the defaults and the body of a new routine."""
-    statement = ddl.statement
-    if not isinstance(statement, CreateRoutine) or statement.routine.aggregation is not None:
-        return
+def check_code(session: CommandSession, statement: DdlStatement, text: str) -> None:
+    """Raise the errors in the defaults and the body of a new routine, or in the condition of a new trigger."""
+    if isinstance(statement, CreateRoutine):
+        _check_routine(session, statement, text)
+
+
+def _check_routine(session: CommandSession, statement: CreateRoutine, text: str) -> None:
     made = session.dictionary.with_ddl(statement)
     routine = current(made, completed(statement.routine, made))
     assert routine is not None
-    try:
+    for name in () if routine.is_temporary else filter(None, map(user_type_name, routine.types)):
+        if session.names.is_temporary(name):
+            message = f'the row type of temporary relation "{name}" in a permanent {routine.kind} is not supported'
+            raise NotSupportedError(message, hint=f"Create the {routine.kind} in the schema pg_temp.")
+    with _without_position():
         check_defaults(routine, made)
+    is_checked = routine.body_form != "string" or session.settings.get("check_function_bodies") == "on"
+    if is_checked and routine.aggregation is None:
+        path, own = session.names.path, dict(routine.settings).get("search_path")
+        path = path if own is None else path._replace(schemas=split_identifiers(own, ","))
+        if routine.language == "plpgsql":
+            validate_routine(routine, Names(made, path), text)
+
+
+@contextmanager
+def _without_position() -> Iterator[None]:
+    """The positions of errors in canonical text mean nothing to the client."""
+    try:
+        yield
     except Error as error:
         error.position = error.statement = None
         raise

@@ -27,7 +27,14 @@ def without_routines(dictionary: "Dictionary", routines: Iterable[Routine], *, c
     uses = {f"function {one}": [use for use in uses_of(dictionary, one) if use.owner not in gone] for one in gone}
     if not cascade:
         require_unused(dictionary, uses)
-    return without_uses(with_routines(dictionary, dict.fromkeys(gone)), [use for of in uses.values() for use in of])
+    others = [use for of in uses.values() for use in of]
+    for use in others:
+        if isinstance(use.owner, Routine) and use.owner not in gone:
+            gone.append(use.owner)
+            others += uses_of(dictionary, use.owner)
+    # The routines go last, because the remaining views must bind while a table loses a column.
+    dictionary = without_uses(dictionary, [use for use in others if not isinstance(use.owner, Routine)])
+    return with_routines(dictionary, dict.fromkeys(filter(None, (current(dictionary, one) for one in gone))))
 
 
 def without_owned_routines(dictionary: "Dictionary", owned: Collection[ObjectKey], *, cascade: bool) -> "Dictionary":

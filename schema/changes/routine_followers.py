@@ -129,7 +129,7 @@ def _mentions(before: "Dictionary", text: StoredText, relation: str, column: str
     ends = [offset for offset, _ in statements[1:]] + [len(text.text)]
     for (start, tree), end in zip(statements, ends, strict=True):
         tables = {table: names.relation(table.parts) for table in table_nodes(tree)}
-        aliases = {t.alias.name if t.alias else bare_name(name) for t, name in tables.items() if name == relation}
+        aliases = {(t.alias and t.alias.name) or bare_name(name) for t, name in tables.items() if name == relation}
         others = [before.tables.get(name) for name in tables.values() if name != relation]
         is_unique = not any(other is None or other.has_column(column) for other in others)
         if aliases:

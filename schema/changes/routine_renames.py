@@ -8,7 +8,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.routine_entries import with_routines
-from exdbsql.schema.changes.routine_uses import Use, called, database_of, described, entries_with
+from exdbsql.schema.changes.routine_uses import Use, call_name, called, database_of, described, entries_with
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.ddl_statements import AlterDomain
@@ -55,7 +55,7 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
             if len(new_names) > 1:
                 raise _unclear(dictionary, text, f"cannot rename function {found[0]}")
             if new_name := next(iter(new_names), None):
-                edits[call.start, call.end] = call.spelled(new_name)
+                edits[call.start, call.end] = call_name(new_name)
         return replaced(text.text, edits)
 
     made = _with_callers(dictionary, names, rewrite)
@@ -72,7 +72,9 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
 
 
 def _with_support(dictionary: "Dictionary", routine: Routine, renamed: Mapping[Routine, str]) -> Routine:
-    fields = {field: renamed[one] for field, one in support_functions(dictionary, routine).items() if one in renamed}
+    fields: dict[str, Any] = {
+        field: renamed[one] for field, one in support_functions(dictionary, routine).items() if one in renamed
+    }
     return replace(routine, aggregation=replace(routine.aggregation, **fields)) if routine.aggregation else routine
 
 

@@ -3,7 +3,8 @@
 from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.entry_wire import key_to_wire
@@ -54,6 +55,11 @@ def entries_with(dictionary: "Dictionary", *terms: Term) -> list[tuple[str, Any,
 def database_of(text: StoredText) -> str:
     """The database whose names a text uses."""
     return split_name(text.owner.relation if isinstance(text.owner, Trigger) else text.owner.name)[0]
+
+
+def call_name(stored: str) -> str:
+    """The name in a stored call that can only mean a routine. A qualifier keeps built-in functions out of the choice."""
+    return f"{PUBLIC_SCHEMA}." * resolver().is_built_in_function(bare_name(stored)) + quote_name(stored)
 
 
 def called(dictionary: "Dictionary", text: StoredText, names: Collection[str]) -> dict[Call, list[Routine]]:

@@ -6,6 +6,7 @@ from typing import Final
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name, stored_schema
 from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.changes.routine_uses import call_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.references import Reference
 from exdbsql.schema.model.routine_lookup import matching, not_unique
@@ -49,7 +50,7 @@ class ResolvingReader(TokenReader):
         known = names.dictionary.routines
         if found := [one for one in names.routines(call.parts) if one.takes(call.arguments)]:
             if found[0].name != call.parts[-1] or len(call.parts) > 2:
-                self.replacements[span] = call.spelled(found[0].name)
+                self.replacements[span] = (call_name if len(call.parts) > 1 else quote_name)(found[0].name)
         elif (
             len(call.parts) == 1
             and not names.routines(call.parts)

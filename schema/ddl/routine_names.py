@@ -9,7 +9,7 @@ from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.expressions import default_expression
-from exdbsql.schema.model.routine_types import PSEUDO_TYPES, user_type_text
+from exdbsql.schema.model.routine_types import UNRESERVED_TYPES, user_type_text
 from exdbsql.schema.model.routines import Argument, Mode, RoutineName
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import is_built_in, read_declared_type
@@ -107,7 +107,7 @@ def read_type_text(reader: TokenReader) -> str:
         reader.expect("type")
         return f"{quote_name(table)}.{quote_name(column)}%TYPE"
     if length == 1 or first.value == "pg_catalog":
-        if last.value in PSEUDO_TYPES:
+        if last.value in UNRESERVED_TYPES:
             for _ in range(length):
                 reader.take()
             return quote_name(last.value) + _read_brackets(reader)

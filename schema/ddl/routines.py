@@ -83,7 +83,6 @@ def _read_create(reader: TokenReader, kind: Literal["function", "procedure"], *,
     elif kind == "function" and not reader.next_is("returns", "null") and reader.accept("returns"):
         returns_set, result = reader.accept("setof"), read_type_text(reader)
     options, settings = _read_options(reader, kind, creating=True)
-    body_start = options.pop("body_start", 0)
     if (standard := _read_standard_body(reader)) is not None:
         if "body" in options:
             raise _invalid("duplicate function body specified")
@@ -97,7 +96,7 @@ def _read_create(reader: TokenReader, kind: Literal["function", "procedure"], *,
     if "body" not in options:
         raise _invalid("no function body specified")
     routine = Routine(name, kind, arguments, result, returns_set, **{"rows": 1000.0 * returns_set, **options})
-    return CreateRoutine(routine, or_replace, settings, body_start)
+    return CreateRoutine(routine, or_replace, settings)
 
 
 def _require_language(name: str) -> None:
@@ -171,7 +170,6 @@ def _read_definition(reader: TokenReader, options: dict[str, Any]) -> tuple[str,
     if (body := reader.peek()) is None or body.kind is not TokenKind.STRING:
         raise reader.syntax_error(expected="a string constant")
     reader.take()
-    options["body_start"] = max(reader.text.find(body.value, body.start + 1, body.end), body.start)
     if reader.next_is_symbol(","):
         language = options.get("language", "c")
         _require_language(language)

@@ -379,15 +379,11 @@ class SettingChange(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class CreateRoutine(Statement):
-    """``CREATE FUNCTION``, ``PROCEDURE`` or ``AGGREGATE``. The result of `routine` is "" if none was declared.
-
-    `body_start` is the offset of a body that is a string.
-    """
+    """``CREATE FUNCTION``, ``PROCEDURE`` or ``AGGREGATE``. The result of `routine` is "" if none was declared."""
 
     routine: Routine
     or_replace: bool = False
     settings: tuple[SettingChange, ...] = ()
-    body_start: int = field(default=0, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

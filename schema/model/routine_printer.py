@@ -28,7 +28,7 @@ def routine_name_sql(routine: Routine) -> str:
 
 def _argument(one: Argument) -> str:
     mode = "" if one.mode in ("in", "table") else f"{one.mode.upper()} "
-    name = f'"{one.name.replace(chr(34), chr(34) * 2)}" ' if one.name else ""
+    name = f"{quote_name(one.name)} " if one.name else ""
     return f"{mode}{name}{one.type}" + ("" if one.default is None else f" DEFAULT {one.default}")
 
 

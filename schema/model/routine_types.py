@@ -12,11 +12,13 @@ SIMPLE_POLYMORPHIC: Final = ("anyelement", "anyarray", "anynonarray", "anyenum")
 COMPATIBLE_POLYMORPHIC: Final = ("anycompatible", "anycompatiblearray", "anycompatiblenonarray")
 POLYMORPHIC: Final = SIMPLE_POLYMORPHIC + COMPATIBLE_POLYMORPHIC
 PSEUDO_TYPES: Final = (*POLYMORPHIC, "void", "record", "trigger", "any", "cstring", "internal", "event_trigger")
+UNRESERVED_TYPES: Final = (*PSEUDO_TYPES, "refcursor")
+"""The built-in types whose names a user-defined type may have too."""
 
 
 def user_type_text(stored: str) -> str:
     """The text for a user-defined type, or for the row type of a relation."""
-    return ("public." if is_built_in(stored) or stored in PSEUDO_TYPES else "") + quote_name(stored)
+    return ("public." if is_built_in(stored) or stored in UNRESERVED_TYPES else "") + quote_name(stored)
 
 
 @text_cache(1024)
@@ -25,7 +27,7 @@ def user_type_name(text: str) -> str | None:
     names = [one.value for one in tokenize(text) if one.kind is not TokenKind.SYMBOL]
     if text.startswith("public."):
         return names[-1]
-    return None if len(names) > 1 or is_built_in(names[0]) or names[0] in PSEUDO_TYPES else names[0]
+    return None if len(names) > 1 or is_built_in(names[0]) or names[0] in UNRESERVED_TYPES else names[0]
 
 
 def shown_type(text: str) -> str:

@@ -65,6 +65,16 @@ def note_names(*stored: str) -> None:
         found.update(stored)
 
 
+resolved_calls: Final[ContextVar[dict[int, Routine] | None]] = ContextVar("resolved_calls", default=None)
+"""While a stored text is bound, collects the routine of each call by the call's offset."""
+
+
+def note_call(start: int, routine: Routine) -> None:
+    """Record the overload that the binder has chosen for the call at an offset of the text being bound."""
+    if (found := resolved_calls.get()) is not None:
+        found[start] = routine
+
+
 @text_cache(1024)
 def split_identifiers(text: str, separator: str = ".") -> tuple[str, ...]:
     """The identifiers in a string such as ``'app."Order"'``. Unquoted ones are folded, and long ones truncated."""

@@ -5,7 +5,6 @@ from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, stored_name
@@ -25,10 +24,6 @@ class Call(NamedTuple):
     start: int
     end: int
     arguments: int
-
-    def spelled(self, stored: str) -> str:
-        """The text that calls a routine instead. A qualifier keeps built-in functions out of the choice."""
-        return f"{PUBLIC_SCHEMA}." * (len(self.parts) > 1) + quote_name(stored)
 
     def stored(self, database: str) -> str:
         """The stored name that a call in a stored text means."""

@@ -23,6 +23,7 @@ from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import note_call
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.domain_types import base_and_domain
@@ -77,6 +78,8 @@ def resolved_call(
     """The types of a call, and a converted value for each parameter. It records the privileges."""
     context, (routine, found, given) = binder.context, match
     context.called[node] = routine
+    if context.session_names is None and not context.inlining:  # Other contexts have the text of another definition.
+        note_call(node.start, routine)
     context.requirements.append(Requirement(routine.key, "EXECUTE", ""))
     if node.schema is not None and not context.names.path.is_stored:
         context.requirements.append(Requirement(schema_key(routine.name), "USAGE", ""))
