@@ -10,12 +10,14 @@ from dataclasses import replace
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.setting_definitions import find_setting
 from exdbsql.commands.statement_cache import DdlText
+from exdbsql.engine.query.binder.triggers import bound_condition
 from exdbsql.engine.query.definitions.routine_resolution import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
 from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import completed
 from exdbsql.schema.errors import Error, NotSupportedError
-from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, DdlStatement, SettingChange
+from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, CreateTrigger, DdlStatement, SettingChange
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.search_path import Names, split_identifiers
 
@@ -44,6 +46,11 @@ def check_code(session: CommandSession, statement: DdlStatement, text: str) -> N
     """Raise the errors in the defaults and the body of a new routine, or in the condition of a new trigger."""
     if isinstance(statement, CreateRoutine):
         _check_routine(session, statement, text)
+    elif isinstance(statement, CreateTrigger) and statement.trigger.condition is not None:
+        made, name = session.dictionary, statement.relation.removeprefix(f"{TEMPORARY_SCHEMA}.")
+        made.with_ddl(replace(statement, trigger=replace(statement.trigger, relation=name)))
+        with _without_position():
+            bound_condition(made, made.tables.get(name) or made.views[name], statement.trigger.condition)
 
 
 def _check_routine(session: CommandSession, statement: CreateRoutine, text: str) -> None:

@@ -112,7 +112,7 @@ def _load_text(text: str) -> Dictionary:
         try:
             if _is_temporary(stmt):
                 raise ProgrammingError(
-                    "a schema cannot contain temporary tables, views, sequences or routines",
+                    "a schema cannot contain temporary tables, views or sequences, or routines in pg_temp",
                     sqlstate=sqlstate.INVALID_TABLE_DEFINITION,
                 )
             dictionary = dictionary.with_ddl(stmt)
