@@ -14,6 +14,7 @@ from exdbsql.engine.query.binder.with_clause import CommonTables
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Merge, Update
+from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated
 from exdbsql.engine.query.rules import optimise
 from exdbsql.engine.query.rules.unused_outputs import without_unused_outputs
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
@@ -39,6 +40,8 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
     else:
         bound = _with_changes(tree, context, statistics)
     literal_lists.settle(context)
+    if context.is_isolated:
+        require_isolated(evaluated_parts(bound))
     return bound
 
 

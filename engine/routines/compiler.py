@@ -7,12 +7,14 @@ It is valid for the types and the search path under which it was compiled.
 from collections.abc import Callable, Mapping, Sequence
 from contextvars import copy_context
 from decimal import getcontext
+from functools import partial
 from itertools import count
 from typing import Any, Final
 
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.codegen.function import with_exact_numerics
+from exdbsql.engine.query.runtime.routines import register_isolated_compiler
 from exdbsql.engine.routines import errors
 from exdbsql.engine.routines.builder import Builder, Code, Facts
 from exdbsql.engine.routines.casts import Casts
@@ -21,6 +23,8 @@ from exdbsql.engine.routines.control_flow import JUMP, ControlFlow
 from exdbsql.engine.routines.declared_types import DeclaredTypes
 from exdbsql.engine.routines.inputs import Environment
 from exdbsql.engine.routines.returns import RESULTS, Result, Returns
+from exdbsql.engine.routines.sql_functions import compile_sql, validate_sql
+from exdbsql.engine.routines.sql_isolated import isolated_function
 from exdbsql.engine.routines.validation import check_signature, check_syntax, positions_in
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall, TriggerFunction
 from exdbsql.engine.txn.transaction import Transaction
@@ -62,10 +66,15 @@ _TRIGGER_VARIABLES: Final = {
 def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting = _DEFAULTS.__getitem__) -> RoutineFunction:
     """Compile a function or procedure for the types of one call."""
     routine = call.routine
+    if routine.language == "sql":
+        return compile_sql(call, host)
     if routine.result == TRIGGER.name:
         raise NotSupportedError("trigger functions can only be called as triggers")
     frame = _Frame(routine, call.argument_types, call.result_type)
     return frame.compile(routine.body, host, setting, _title(routine, host.names()))
+
+
+register_isolated_compiler(partial(isolated_function, compile_routine))
 
 
 def compile_block(body: str, host: RoutineHost, setting: Setting) -> Callable[[Transaction], object]:
@@ -102,6 +111,9 @@ def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> T
 
 def validate_routine(routine: Routine, names: Names, statement: str = "") -> None:
     """Raise the errors that PostgreSQL finds in a body at CREATE. Positions refer to `statement`."""
+    if routine.language == "sql":
+        validate_sql(routine, names, statement)
+        return
     declared = [routine_type(names.dictionary, text) for text in (routine.result, *(a.type for a in routine.arguments))]
     check_signature(routine, declared[0], declared[1:])
     result, *types = [

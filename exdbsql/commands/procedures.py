@@ -56,7 +56,7 @@ def with_procedure(bound: Bound) -> Bound:
 def _call(inputs: Callable[..., Any], call: RoutineCall, outputs: int, transaction: Transaction, values: Any) -> Any:
     (row,) = inputs(transaction, values)
     result = cast(RoutineHost, transaction.given_values.host).call(transaction, call, row)
-    return outputs and [tuple(result) if outputs > 1 else (result,)]
+    return outputs and [tuple(result)]
 
 
 def _procedural(statement: PreparedStatement, **changes: Any) -> PreparedStatement:

@@ -12,6 +12,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import MOST_NESTED, too_complex
+from exdbsql.schema.base.statements import first_word
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.calls import read_call
@@ -19,7 +20,7 @@ from exdbsql.schema.syntax.operators import read_expression
 from exdbsql.schema.syntax.queries import read_query, read_statement
 from exdbsql.schema.syntax.reader import END, Placeholders, Reader, syntax_error
 
-__all__ = ["ParsedStatement", "Placeholders", "parse_expression", "parse_query", "parse_statement"]
+__all__ = ["ParsedStatement", "Placeholders", "is_utility", "parse_expression", "parse_query", "parse_statement"]
 
 T = TypeVar("T")
 
@@ -53,6 +54,12 @@ def parse_statement(text: str, *, in_routine: bool = False) -> ParsedStatement:
     if reader.key not in _BEGINNINGS:
         _refuse_beginning(reader)
     return ParsedStatement(read_whole(reader, read_statement), text, reader.placeholders)
+
+
+def is_utility(text: str) -> bool:
+    """Whether a text begins like a statement that `parse_statement` does not read."""
+    word = first_word(text).lower()
+    return word in _OTHER_VERBS and word != "call"
 
 
 def _read_procedure_call(reader: Reader) -> nodes.Statement:

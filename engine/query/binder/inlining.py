@@ -40,8 +40,9 @@ def inlined(binder: ExpressionBinder, call: RoutineCall, args: Sequence[Expr]) -
     if routine in outer.inlining or len(outer.inlining) >= _MAX_DEPTH:
         return None
     names = outer.session_names or outer.names
-    if names.path.is_stored:  # No session is known, whose search path the body would use.
-        if routine.volatility != "immutable":
+    if names.path.is_stored:
+        # An index must match the same call in a query. The code of other definitions outlives CREATE OR REPLACE.
+        if routine.volatility != "immutable" or not (outer.inlining or binder.clause.startswith("an index")):
             return None
         names = Names(outer.dictionary, own_path(routine))
     context = copy(outer)
@@ -83,9 +84,14 @@ def _only_expression(routine: Routine) -> tuple[str, syntax.Expression] | None:
 def _keeps_volatility(routine: Routine, body: Expr) -> bool:
     """Whether the body is at most as volatile as declared. Its arguments count too, which only costs an inlining."""
     if routine.volatility == "immutable":
-        is_stable = any(isinstance(part, Clock) or needs_session(part) for part in walk(body))
+        is_stable = any(map(_reads_transaction, walk(body)))
         return not is_stable and all(one.volatility == "immutable" for one in called_routines(body))
     return routine.volatility == "volatile" or not differs_per_call(body)
+
+
+def _reads_transaction(part: object) -> bool:
+    is_built_in = isinstance(part, Call) and part.routine is None and "txn" in part.template
+    return is_built_in or isinstance(part, Clock) or needs_session(part)
 
 
 def _uses_each_safely(routine: Routine, body: Expr, args: Sequence[Expr]) -> bool:

@@ -13,14 +13,13 @@ from exdbsql.engine.query.binder.routine_lookup import Match, values_of, visible
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null, true
 from exdbsql.engine.query.ir.plan import AggregateCall, StateMachine
-from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.errors import DatabaseError, ProgrammingError
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
@@ -76,7 +75,9 @@ def state_machine(
     assert options is not None
     row: list[Expr] = [Column(kind, True, rel, at, "value") for at, kind in enumerate((state_type, *types))]
     step, is_strict = _applied(binder, options.transition, row)
-    step = operators.assigned(binder.context, None, step, state_type, "state")
+    if step.known_type.name != state_type.name and not (step.known_type.is_text and state_type.is_text):
+        message = f"return type of transition function {options.transition} is not {state_type}"
+        raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
     extra = [null(kind) for kind in types if options.final_extra]
     final = row[0] if options.final is None else _applied(binder, options.final, [row[0], *extra])[0]
     initial = None if options.initial is None else state_type.parse(options.initial)

@@ -8,6 +8,7 @@ from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, Plan, Project, walk
+from exdbsql.engine.query.ir.volatility import require_isolated
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -53,6 +54,8 @@ def bind_expression(
             return None
         if any(isinstance(part, Plan) for part in walk(plan.exprs)):
             return None
+        if context.is_isolated:
+            require_isolated(plan)
         return SimpleExpression(plan.exprs[0], tuple(uses.uses), context)
 
     return deeply(bind)

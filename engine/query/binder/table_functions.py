@@ -135,7 +135,7 @@ class FunctionsInFrom:
     ) -> tuple[tuple[str, SqlType], ...]:
         columns = tuple((d.name, binder.type_of(d.type)) for d in definitions if d.type is not None)
         if not definitions or len(columns) < len(definitions):
-            message = "a column definition list is required for functions returning record"
+            message = 'a column definition list is required for functions returning "record"'
             raise self.context.error(node, message, sqlstate.SYNTAX_ERROR, "AS x (name type, ...)")
         return columns
 

@@ -11,10 +11,11 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.module import Module, indented
-from exdbsql.engine.query.codegen.routine_calls import keep_reads_stable
+from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.triggered_changes import TriggeredChangeCompiler
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Update
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.schema.base.decimal_context import NumericContext
 
@@ -34,13 +35,15 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     """Generate and compile the function of a bound statement."""
     module = Module(database, folds=True)
     module.pipelined.analyse(bound)
-    if database.dictionary.routines:
-        keep_reads_stable(module, bound)
+    routines = called_routines(evaluated_parts(bound)) if database.dictionary.routines else ()
+    if calls_volatile := any(routine.volatility == "volatile" for routine in routines):
+        use_statement_reads(module, bound)
     rows = RowsCompiler(module)
     if isinstance(bound.change, (Update, Delete)):
         rows.streams.scans.expect_change(bound.change.source)
     if bound.changes:
-        result = (TriggeredChangeCompiler if bound.has_triggers else ChangeCompiler)(module, rows).compile(bound)
+        is_row_by_row = bound.has_triggers or calls_volatile
+        result = (TriggeredChangeCompiler if is_row_by_row else ChangeCompiler)(module, rows).compile(bound)
     else:
         assert bound.query is not None
         result = rows.rows(bound.query, module.root)

@@ -12,18 +12,12 @@ from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Param
 from exdbsql.engine.query.ir.plan import AggregateCall, Scan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, is_volatile
+from exdbsql.engine.query.ir.volatility import evaluated_parts, is_volatile
 from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate, kept
 from exdbsql.engine.txn.statement_reads import StatementReads
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
-
-
-def keep_reads_stable(module: Module, bound: BoundStatement) -> None:
-    """Hide from a statement's scans what the routines that it calls write."""
-    if any(routine.volatility == "volatile" for routine in called_routines(evaluated_parts(bound))):
-        use_statement_reads(module, bound)
 
 
 def use_statement_reads(module: Module, bound: BoundStatement) -> None:

@@ -19,6 +19,7 @@ from exdbsql.engine.query.binder.definitions import (
     stored_expression,
 )
 from exdbsql.engine.query.definitions.index_functions import bound_condition, bound_expression, index_function
+from exdbsql.engine.query.definitions.index_routines import check_routines_kept
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
@@ -51,6 +52,7 @@ def check_definitions(before: Dictionary, made: Dictionary) -> None:
         ProgrammingError: 42883, 42703, 42804 and what else binding finds; 42P17, volatile where it must not be.
         NotSupportedError: what exdbsql lacks.
     """
+    check_routines_kept(before, made)
     _check_new_expressions(before, made)
     for name in before.types.changed_keys(made.types):
         if isinstance(domain := made.types.get(name), Domain) and before.types.get(name) != domain:
@@ -160,6 +162,8 @@ def needs_transaction(value: Expr) -> bool:
 
 
 def _is_volatile_call(part: object) -> bool:
+    if isinstance(part, Call) and part.routine is not None:
+        return part.routine.routine.volatility != "immutable"
     if isinstance(part, Call) and part.name == "current_setting" and "txn" in part.template:
         # Stored indexes and generated columns may read the preset options, which have a value without a session.
         name = part.args[0]

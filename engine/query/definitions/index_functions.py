@@ -43,7 +43,7 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
     if definition.where is not None:
         condition = compiler.true(bound_condition(table, definition.where, dictionary, 1))
         result = f"({result}) if {condition} else {module.bind('outside', OUTSIDE)}"
-    value_of = compile_function(module, ["row"], result)
+    value_of = compile_function(module, ["row", "txn=None"], result)
     if _depends_on_settings(table, definition, dictionary):
         value_of = partial(ISO_ONLY.run, value_of)
     return IndexFunction(value_of, tuple(part for _, part in made))

@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Call
-from exdbsql.engine.query.ir.plan import AggregateCall, walk
+from exdbsql.engine.query.ir.expressions import Call, Clock
+from exdbsql.engine.query.ir.plan import AggregateCall, Recursive, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, as_tuple
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.routines import Routine
 
 VOLATILE: Final = frozenset(
@@ -55,6 +56,27 @@ def is_volatile(value: Any) -> bool:
 def needs_session(item: object) -> bool:
     """Whether a node is the call of a built-in function that is volatile or reads the session's state."""
     return isinstance(item, Call) and (item.name in VOLATILE or "txn." in item.template)
+
+
+def not_isolated(what: str) -> NotSupportedError:
+    """The error for something that a routine cannot use without a session."""
+    return NotSupportedError(
+        f"a function in an index cannot use {what}", detail="Every node computes the keys itself, without a session."
+    )
+
+
+def require_isolated(value: Any) -> None:
+    """Raise 0A000 unless a plan or an expression depends only on its parameters, and certainly ends."""
+    for item in walk(value):
+        if isinstance(item, Clock):
+            raise not_isolated("the current time")
+        if isinstance(item, Recursive):
+            raise not_isolated("a recursive query")
+        if isinstance(item, Call) and item.routine is None:
+            if needs_session(item) or "txn" in item.template:
+                raise not_isolated("a system catalog" if item.name == "system_rows" else item.name)
+        elif isinstance(item, AggregateCall) and item.machine is not None:
+            require_isolated((item.machine.step, item.machine.final))
 
 
 def evaluated_parts(bound: BoundStatement) -> tuple[Any, ...]:

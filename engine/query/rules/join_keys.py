@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, provided_rels, used_rels
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.estimates import covers_unique_key
 from exdbsql.schema.types.sql_types import BOOLEAN
@@ -44,7 +45,7 @@ def with_keys(join: Join) -> Join:
 
 def split_equality(condition: Expr, left: frozenset[int], right: frozenset[int]) -> tuple[Expr, Expr] | None:
     """The sides of ``a = b`` where one speaks only of `left` and the other only of `right`."""
-    if not isinstance(condition, Compare) or condition.op != "==":
+    if not isinstance(condition, Compare) or condition.op != "==" or differs_per_call(condition):
         return None
     a, b = used_rels(condition.left), used_rels(condition.right)
     if a and b and a <= left and b <= right:

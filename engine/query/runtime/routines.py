@@ -8,29 +8,46 @@ from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 
-without_session: list[Callable[[Dictionary, RoutineCall], RoutineFunction]] = []
-"""Holds the function that compiles a routine for use without a session. The layer of the routines adds it."""
+IsolatedCompiler = Callable[[Dictionary, RoutineCall], RoutineFunction]
+_isolated_compilers: list[IsolatedCompiler] = []
+
+
+def register_isolated_compiler(compile_isolated: IsolatedCompiler) -> None:
+    """Set the function that compiles a routine for use without a session. It belongs to a higher layer."""
+    _isolated_compilers[:] = [compile_isolated]
 
 
 class Callee:
     """A routine that one generated function calls."""
 
     def __init__(self, call: RoutineCall, dictionary: Dictionary) -> None:
+        (self._compile_isolated,) = _isolated_compilers  # An index would hide a later failure.
         self._call = call
         self._dictionary = dictionary
+        self._routines = dictionary.routines
         self._without_session: RoutineFunction | None = None
 
     def find(self, txn: Any, found: list[RoutineFunction | None]) -> RoutineFunction:
         """The compiled routine. `found` keeps it for the rest of the statement."""
         host = None if txn is None else txn.given_values.host
         if host is None:
-            function = self._without_session = self._without_session or without_session[0](self._dictionary, self._call)
+            function = self._without_session or self._compile_isolated(self._dictionary, self._call)
+            self._without_session = function
         else:
             if (user := txn.given_values.current_user) != SUPERUSER:  # Plans do not list the calls of definitions.
                 txn.dictionary.access.require(user, self._call.routine.key, "EXECUTE")
-            function = host.function(self._call)
+            function = host.function(self._current(txn.dictionary))
         found[0] = function
         return function
+
+    def _current(self, dictionary: Dictionary) -> RoutineCall:
+        """The call with the routine's present definition. The code of a table's constraints outlives its replacement."""
+        if dictionary.routines is not self._routines:
+            self._routines, old = dictionary.routines, self._call.routine
+            for routine in dictionary.routines.get(old.name, ()):
+                if routine is not old and routine.signature == old.signature:
+                    self._call = self._call._replace(routine=routine)
+        return self._call
 
 
 def kept(values: list[Any], value: Any) -> Any:

@@ -132,6 +132,11 @@ class StatementContext:
                 parsed.tree.limit = syntax.Number(-1, "1")
         return context
 
+    @property
+    def is_isolated(self) -> bool:
+        """Whether the statement belongs to a routine that runs without a session."""
+        return self.variables is not None and (self.session_names or self.names).path.is_stored
+
     def use_stored_names(self) -> None:
         """Resolve names as in a stored definition from now on."""
         self.session_names, self.names = self.session_names or self.names, Names(self.dictionary, STORED_PATH)

@@ -1,0 +1,119 @@
+"""Runs and validates routines in the language SQL. The host plans each statement when it first runs."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from exdbsql.engine.query.bind_statement import result_columns
+from exdbsql.engine.query.binder.routine_calls import typed_call
+from exdbsql.engine.query.parser.nesting import deeply
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.polymorphism import Polymorphism
+from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
+from exdbsql.engine.query.semantics.variables import VariableUses
+from exdbsql.engine.routines.sql_results import Columns, result_expression, result_function
+from exdbsql.engine.txn.routine_host import NestedStatement, RoutineCall, RoutineFunction, RoutineHost
+from exdbsql.schema.base.statements import first_keywords
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.syntax.parse import is_utility, parse_statement
+from exdbsql.schema.types.pseudo_types import POLYMORPHIC, VOID
+from exdbsql.schema.types.sql_types import TEXT
+
+_TRANSACTION_CONTROL: Final = frozenset(
+    {"BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "SAVEPOINT", "RELEASE"}
+)
+
+
+def compile_sql(call: RoutineCall, host: RoutineHost) -> RoutineFunction:
+    """The function that runs the body of a routine."""
+    return _SqlFunction(call, host).run
+
+
+class _SqlFunction:
+    """One routine, for the types of one call."""
+
+    def __init__(self, call: RoutineCall, host: RoutineHost) -> None:
+        self._call, self._host = call, host
+        self._texts = [statement.text for statement in body_statements(call.routine)]
+        self._statements: list[NestedStatement | None] = [None] * len(self._texts)
+        self._has_result = call.result_type != VOID
+        self._converter: tuple[Columns | None, Callable[[Any, Any], Any]] | None = None
+
+    def run(self, txn: Any, *inputs: Any) -> Any:
+        """As `RoutineFunction`."""
+        rows: Any = ()
+        columns, place = None, 0
+        try:
+            for at, statement in enumerate(self._statements):
+                if statement is None:
+                    place, statement = 0, self._prepared(at)
+                place = at + 1
+                rows = statement.run(txn, tuple([inputs[variable.key] for variable in statement.uses]))
+                columns = statement.columns
+            if not self._has_result:
+                return [] if self._call.routine.returns_set else None
+            place, converter = 0, self._converter
+            if converter is None or converter[0] != columns:
+                made = result_function(self._call, columns, self._host.names().dictionary)
+                converter = self._converter = columns, made
+            place, convert = len(self._texts), converter[1]
+            if self._call.routine.returns_set:
+                return [convert(txn, row) for row in rows]
+            return convert(txn, rows[0]) if rows else None
+        except Error as error:
+            if error.position is not None:
+                error.internal_query, error.internal_position = error.statement, error.position
+                error.position = error.statement = None
+            _add_context(error, self._call.routine, f" statement {place}" if place else " during startup")
+            raise
+
+    def _prepared(self, at: int) -> NestedStatement:
+        routine, text = self._call.routine, self._texts[at]
+        if (word := "".join(first_keywords(text, 1))) in _TRANSACTION_CONTROL:
+            raise NotSupportedError(f"{word} is not allowed in an SQL function")
+        takes_one_row = self._has_result and not routine.returns_set and at == len(self._texts) - 1
+        arguments = SqlArguments(self._call, takes_one_row=takes_one_row)
+        made = self._statements[at] = self._host.prepare(text, arguments, read_only=routine.volatility != "volatile")
+        return made
+
+
+def _add_context(error: Error, routine: Routine, place: str = "") -> None:
+    line = f'SQL function "{bare_name(routine.name)}"{place}'
+    error.context = f"{error.context}\n{line}" if error.context else line
+
+
+def validate_sql(routine: Routine, names: Names, statement: str = "") -> None:
+    """Bind the body of a new routine and check its result. A body with polymorphic arguments is only parsed.
+
+    `names` has the routine itself. An error gets its position in `statement`, if that has the body as it is.
+    """
+    is_polymorphic = any(argument.type in POLYMORPHIC for argument in routine.arguments)
+    call = None if is_polymorphic else typed_call(names.dictionary, routine, Polymorphism(None, TEXT))
+    offset, columns = 0, None
+    try:
+        for text, offset in body_statements(routine):  # noqa: B007  # the handler uses it
+            columns = None if is_utility(text) else _checked_columns(text, call, names)
+        if call is not None and call.result_type != VOID:
+            result_expression(call, columns, names.dictionary)
+    except Error as error:
+        if error.position is not None and routine.body_form == "string" and statement.count(routine.body) == 1:
+            error.position, error.statement = statement.index(routine.body) + offset + error.position, statement
+        else:
+            error.position = error.statement = None
+            _add_context(error, routine)
+        raise
+
+
+def _checked_columns(text: str, call: RoutineCall | None, names: Names) -> Columns | None:
+    parsed = deeply(lambda: parse_statement(text, in_routine=True))
+    if call is None:
+        return None
+    context = StatementContext.in_routine(parsed, names, VariableUses(SqlArguments(call)))
+    columns = deeply(lambda: result_columns(parsed.tree, context))
+    if context.procedure is not None and context.procedure.routine.outputs:
+        raise NotSupportedError("calling procedures with output arguments is not supported in SQL functions")
+    return None if columns is None else [(column.name, column.type or TEXT) for column in columns]

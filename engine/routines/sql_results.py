@@ -1,0 +1,65 @@
+"""Converts the rows of an SQL routine's last statement to its result (PostgreSQL's ``check_sql_fn_retval``)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.query.binder import domain_casts
+from exdbsql.engine.query.codegen.function import compile_function
+from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, record_call
+from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.txn.routine_host import RoutineCall
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.routines import INVALID_DEFINITION
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.sql_types import SqlType, record_of
+
+Columns = Sequence[tuple[str, SqlType]]
+
+
+def result_expression(call: RoutineCall, columns: Columns | None, dictionary: Dictionary) -> Expr:
+    """The result over a row with these columns as relation 1. Raises 42P13 if they do not fit."""
+    result, domain = base_and_domain(call.result_type)
+
+    def mismatch(detail: str) -> ProgrammingError:
+        message = f"return type mismatch in function declared to return {call.result_type}"
+        return ProgrammingError(message, sqlstate=INVALID_DEFINITION, detail=detail)
+
+    if columns is None:
+        raise mismatch("Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.")
+    row = [Column(kind, True, 1, at, name) for at, (name, kind) in enumerate(columns)]
+    is_whole = len(row) == 1 and row[0].known_type.is_record and call.routine.kind != "procedure"
+    if not result.is_record or (is_whole and can_assign(row[0].known_type, result)):
+        if len(row) != 1:
+            raise mismatch("Final statement must return exactly one column.")
+        if not can_assign(row[0].known_type, result):
+            raise mismatch(f"Actual return type is {row[0].known_type.unconstrained}.")
+        value = row[0] if result.is_record and not result.is_composite else _assigned(row[0], result)
+    elif result.attributes is None:
+        value = record_call(record_of(columns), row)
+    else:
+        pairs = list(zip(row, (kind for _, kind in result.attributes), strict=False))
+        for number, (column, kind) in enumerate(pairs, 1):
+            if not can_assign(column.known_type, kind):
+                types = f"{column.known_type.unconstrained} instead of {kind.unconstrained}"
+                raise mismatch(f"Final statement returns {types} at column {number}.")
+        if len(row) != len(result.attributes):
+            raise mismatch(f"Final statement returns too {'many' if len(row) > len(pairs) else 'few'} columns.")
+        value = record_call(result, [_assigned(column, kind) for column, kind in pairs])
+    return value if domain is None else domain_casts.checked(dictionary, domain, value)
+
+
+def _assigned(value: Expr, target: SqlType) -> Expr:
+    return apply_modifiers(convert(value, target), target, explicit=False)
+
+
+def result_function(call: RoutineCall, columns: Columns | None, dictionary: Dictionary) -> Callable[[Any, Any], Any]:
+    """`result_expression` as a function of the transaction and a row."""
+    module = Module(Definitions(dictionary, {}))
+    compiler = RowsCompiler(module).streams.expressions(Frame(module, module.root.lines, {1: "row"}))
+    return compile_function(module, ["txn", "row"], compiler.value(result_expression(call, columns, dictionary)))
