@@ -493,7 +493,7 @@ class RemoteSession:
         if reply.status and reply.is_farewell:
             self._disconnect()
         if reply.notices:
-            self._notices = [*self._notices, *reply.notices][-KEPT_NOTICES:]
+            self._notices = [*self._notices, *reply.notices][-max(KEPT_NOTICES, len(reply.notices)) :]
         return reply
 
     def _unknown(self, operation: str, request_id: int, error: Error) -> Error:

@@ -110,7 +110,7 @@ class Connection:
         return self.cursor().executemany(sql, parameters)
 
     def take_notices(self) -> list[str]:
-        """Return and clear the notices received so far (the newest 1000). Each begins with NOTICE: or WARNING:."""
+        """Return and clear the notices received so far (the newest 1000). Each begins with its severity, such as NOTICE:."""
         return self.session.take_notices()
 
     def notifies(self, *, timeout: float | None = None, stop_after: int | None = None) -> Notifies:

@@ -29,6 +29,8 @@ _NOTHING: Final[tuple[None, None, int, None]] = (None, None, -1, None)
 _NO_ROWS: Final[Iterator[Row]] = iter(())
 """An iterator that has ended, which any number of cursors may share."""
 
+_PROCEDURES = "SELECT 1 FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = pronamespace WHERE prokind = 'p' AND proname = ?"
+
 
 class Cursor:
     """Executes statements and fetches their rows. :meth:`Connection.cursor` creates it.
@@ -283,10 +285,10 @@ class Cursor:
         return None if shape is None else shape.tag(max(count, 0))
 
     def callproc(self, name: str, parameters: Sequence[Any] = ()) -> Sequence[Any]:
-        """Call a function and make its value available as the result set.
+        """Call a function or procedure, and make its value or output arguments available as the result set.
 
         Args:
-            name: a built-in or user-defined function.
+            name: a function or procedure. One that SQL has defined may have a schema.
             parameters: its arguments.
 
         Returns:
@@ -295,7 +297,12 @@ class Cursor:
         Raises:
             Error: as `execute`; ProgrammingError (42883) where there is no such function for these arguments.
         """
-        self.execute(f"SELECT {quote_name(name)}({', '.join('?' * len(parameters))})", parameters)
+        schema, _, bare = name.rpartition(".")
+        scope = "nspname = ?" if schema else "pg_function_is_visible(p.oid)"
+        self.execute(f"{_PROCEDURES} AND {scope}", [bare, schema] if schema else [bare])
+        verb = "CALL" if self.fetchall() else "SELECT"
+        routine = ".".join(map(quote_name, filter(None, (schema, bare))))
+        self.execute(f"{verb} {routine}({', '.join('?' * len(parameters))})", parameters)
         return parameters
 
     def nextset(self) -> None:

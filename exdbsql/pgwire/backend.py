@@ -80,20 +80,26 @@ def copy_response(columns: int, *, is_from: bool, is_binary: bool) -> bytes:
     return message(b"G" if is_from else b"H", struct.pack(f"!BH{columns}H", is_binary, columns, *[is_binary] * columns))
 
 
+_NOTICE_FIELDS: Final = {"detail": "D", "hint": "H", "context": "W", "schema": "s", "table": "t", "column": "c", "datatype": "d", "constraint": "n"}
+
+
 def error_response(error: Error, severity: str = "ERROR", encoding: str = "utf-8") -> bytes:
     """ErrorResponse."""
-    _, schema, table = split_name(getattr(error, "table", None) or "")
+    _, schema, table = split_name(error.table or "")
     fields = {
         "C": error.sqlstate,
         "M": error.message,
         "D": error.detail,
         "H": error.hint,
         "P": None if error.position is None else str(error.position + 1),
+        "p": None if error.internal_position is None else str(error.internal_position + 1),
+        "q": error.internal_query,
         "W": error.context,
-        "s": getattr(error, "schema", None) or (table and schema),
+        "s": error.schema or (None if error.is_raised else table and schema),
         "t": table,
-        "c": getattr(error, "column", None),
-        "n": bare_name(getattr(error, "constraint", None) or ""),
+        "c": error.column,
+        "d": error.datatype,
+        "n": bare_name(error.constraint or ""),
         "R": getattr(error, "routine", None),
     }
     return _report(b"E", severity, fields, encoding)
@@ -101,12 +107,12 @@ def error_response(error: Error, severity: str = "ERROR", encoding: str = "utf-8
 
 def notice_response(notice: Notice, encoding: str) -> bytes:
     """NoticeResponse for a session's notice, which may begin with its severity."""
-    severity, _, text = notice.partition(": ")
-    if severity not in ("WARNING", "NOTICE", "INFO"):
-        severity, text = "NOTICE", notice
-    return _report(b"N", severity, {"C": notice.sqlstate, "M": text}, encoding)
+    fields = {"C": notice.sqlstate, "M": notice.removeprefix(f"{notice.severity}: ")}
+    fields |= {code: notice.fields[name] for name, code in _NOTICE_FIELDS.items() if name in notice.fields}
+    return _report(b"N", notice.severity, fields, encoding)
 
 
 def _report(kind: bytes, severity: str, fields: Mapping[str, str | None], encoding: str) -> bytes:
     fields = {"S": severity, "V": severity, **fields}
-    return message(kind, b"".join(string(code + text, encoding) for code, text in fields.items() if text) + b"\0")
+    parts = [string(code + (text or ""), encoding) for code, text in fields.items() if text or code == "M"]
+    return message(kind, b"".join(parts) + b"\0")

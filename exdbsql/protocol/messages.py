@@ -276,8 +276,8 @@ class Reply:
         A stopped cluster runtime reports the same SQLSTATE with another class, and the node keeps serving.
         """
         match self.status, self.payload:
-            case int(status), ["OperationalError", str(), {"sqlstate": states.ADMIN_SHUTDOWN}]:
-                return status == FAILED
+            case int(status), ["OperationalError", str(), {"sqlstate": states.ADMIN_SHUTDOWN} as fields]:
+                return status == FAILED and not fields.get("is_raised")
         return False
 
     def value(self) -> Any:
@@ -316,13 +316,19 @@ _TEXT_FIELDS = (
     "file",
     "table",
     "constraint",
+    "schema",
+    "column",
+    "datatype",
+    "internal_query",
     "key",
     "transaction_id",
 )
 _FIELDS: dict[str, tuple[type, ...]] = {
     **dict.fromkeys(_TEXT_FIELDS, (str,)),
     "retryable": (bool,),
+    "is_raised": (bool,),
     "position": (int,),
+    "internal_position": (int,),
     "winner": (int,),
 }
 
@@ -341,6 +347,8 @@ def error_to_wire(error: Error) -> list[Any]:
     """Class, message and fields of an error."""
     kind = next(base.__name__ for base in type(error).__mro__ if base.__name__ in _CLASSES)
     fields = {name: value for name in _FIELDS if (value := getattr(error, name, None)) is not None}
+    if not error.is_raised:
+        del fields["is_raised"]
     return [kind, error.message, fields]
 
 

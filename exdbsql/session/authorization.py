@@ -125,7 +125,7 @@ class Authorization:
 
 def redact_values(error: Error, dictionary: Dictionary, user: str) -> None:
     """Remove keys and rows from an error about a table on which `user` lacks SELECT."""
-    if not isinstance(error, (IntegrityError, ConflictError)) or error.table is None:
+    if not isinstance(error, (IntegrityError, ConflictError)) or error.table is None or error.is_raised:
         return
     name = error.table
     table = dictionary.tables.get(name)

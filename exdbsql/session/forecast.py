@@ -92,7 +92,7 @@ class Forecast:
         transaction = block.transaction
         if transaction is None:
             return True
-        if block.cursors and block.cursors_to_complete():
+        if transaction.deferred_events is not None or (block.cursors and block.cursors_to_complete()):
             return False
         if not self._database.is_at_hand or not replays_soon(block.transaction):
             return False

@@ -129,7 +129,7 @@ class SessionPlans:
         if error.statement and "password" in error.statement.lower():
             hide_passwords(error)
         redact_values(error, self.catalog.dictionary, self._settings.current_user)
-        if isinstance(error, IntegrityError):
+        if isinstance(error, IntegrityError) and not error.is_raised:
             error.schema = error.schema or (error.table and split_name(error.table)[1])
             error.table, error.constraint = (name and bare_name(name) for name in (error.table, error.constraint))
 

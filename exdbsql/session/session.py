@@ -231,7 +231,7 @@ class Session:
         if not self.notices:
             return []
         notices, self.notices = self.notices, []
-        return list(map(str, notices))
+        return [notice.full_text for notice in notices]
 
     @property
     def cancellation(self) -> Cancellation:

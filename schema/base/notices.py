@@ -38,6 +38,12 @@ class Notice(str):
         """The severity as a value of `client_min_messages`."""
         return self.severity.lower()
 
+    @property
+    def full_text(self) -> str:
+        """The text, with a line each for the detail and the hint."""
+        lines = [f"{name.upper()}: {self.fields[name]}" for name in ("detail", "hint") if name in self.fields]
+        return "\n".join([str(self), *lines])
+
     @classmethod
     def of(cls, text: str) -> "Notice":
         """The notice itself, or the notice for a plain string."""

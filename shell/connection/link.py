@@ -208,7 +208,7 @@ class Link:
         if not isinstance(error, Error):
             return not self.embedded
         gone = self._connection is not None and self._connection.transaction_state == "disconnected"
-        has_answered = isinstance(error, ClusterStoppedError)  # its part in the cluster ends, and not the connection
+        has_answered = error.is_raised or isinstance(error, ClusterStoppedError)  # the connection goes on
         return gone or (error.sqlstate in _LOST_STATES and not has_answered)
 
     def _wait(self, job: Callable[[], T], cancel: Callable[[], None] | None = None) -> T:
