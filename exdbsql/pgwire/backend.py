@@ -80,7 +80,16 @@ def copy_response(columns: int, *, is_from: bool, is_binary: bool) -> bytes:
     return message(b"G" if is_from else b"H", struct.pack(f"!BH{columns}H", is_binary, columns, *[is_binary] * columns))
 
 
-_NOTICE_FIELDS: Final = {"detail": "D", "hint": "H", "context": "W", "schema": "s", "table": "t", "column": "c", "datatype": "d", "constraint": "n"}
+_NOTICE_FIELDS: Final = {
+    "detail": "D",
+    "hint": "H",
+    "context": "W",
+    "schema": "s",
+    "table": "t",
+    "column": "c",
+    "datatype": "d",
+    "constraint": "n",
+}
 
 
 def error_response(error: Error, severity: str = "ERROR", encoding: str = "utf-8") -> bytes:

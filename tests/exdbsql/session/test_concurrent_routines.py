@@ -1,0 +1,292 @@
+"""Routines beside other sessions, in a standalone database and with one session on each of three nodes."""
+
+import random
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+
+import pytest
+
+import exdbsql
+from real_nodes import nodes
+from waiting import DEADLINE_S, eventually
+
+SCHEMA = """
+CREATE TABLE c (id integer PRIMARY KEY, n integer NOT NULL)
+INSERT INTO c VALUES (1, 0), (2, 0), (3, 0)
+CREATE TABLE item (id serial PRIMARY KEY, n integer)
+CREATE TABLE log (n integer)
+"""
+COUNTED = "BEGIN UPDATE c SET n = n + 1 WHERE id = 3; RETURN NEW; END"
+
+
+class Sessions:
+    """Three sessions with the settings of PostgreSQL's clients."""
+
+    def __init__(self, databases, pool):
+        self.databases, self.pool = databases, pool
+        self.all = self.one, self.two, self.three = [database.connect() for database in databases]
+        for con in self.all:
+            con.autocommit = True
+        self.set("row_locks = wait", "default_transaction_isolation = 'read committed'", "read_consistency = current")
+        self.set("sequence_allocation = ordered")
+        self.run(self.one, *SCHEMA.strip().splitlines())
+
+    def set(self, *settings):
+        for con in self.all:
+            self.run(con, *(f"SET {setting}" for setting in settings))
+
+    def run(self, con, *statements):
+        for sql in statements:
+            cursor = con.execute(sql)
+        return cursor.fetchall() if cursor.description else None
+
+    def define(self, head, body):
+        self.one.execute(f"CREATE {head} LANGUAGE plpgsql AS $body$ {body} $body$")
+
+    def trigger(self, when, body):
+        name = f"f{abs(hash((when, body)))}"
+        self.define(f"FUNCTION {name}() RETURNS trigger", body)
+        self.one.execute(f"CREATE TRIGGER {name} {when} FOR EACH ROW EXECUTE FUNCTION {name}()")
+
+    def blocked(self, con, sql):
+        """Start a statement that must wait. Returns a function that gives its rows."""
+        future = self.pool.submit(self.run, con, sql)
+        eventually(lambda: future.done() or con.session.coordination.awaited, "it waits")
+        if future.done():
+            pytest.fail(f"it has not waited: {future.result()}")
+        if len(set(self.databases)) > 1:  # a request also waits for the leader's answer
+            eventually(lambda: any(not one.granted for db in self.databases for one in db.locks.listing()), "it queues")
+        return lambda: future.result(DEADLINE_S)
+
+    def together(self, work):
+        futures = [self.pool.submit(work, con) for con in self.all]
+        return [future.result(4 * DEADLINE_S) for future in futures]
+
+    def repeat(self, times, *statements):
+        return sum(self.together(lambda con: [self.run(con, *statements) for _ in range(times)]), [])
+
+
+@pytest.fixture(params=["standalone", pytest.param("cluster", marks=pytest.mark.slow)])
+def s(request, database, tmp_path):
+    with ExitStack() as stack:
+        databases = [database] * 3
+        if request.param == "cluster":
+            databases = [*stack.enter_context(nodes(tmp_path, (1, 1, 1))).databases.values()]
+        pool = ThreadPoolExecutor()
+        stack.callback(pool.shutdown, wait=False)
+        sessions = Sessions(databases, pool)
+        yield sessions
+        for con in sessions.all:
+            con.close()
+
+
+def state_of(call, *arguments):
+    with pytest.raises(exdbsql.Error) as caught:
+        call(*arguments)
+    return caught.value.sqlstate
+
+
+def test_a_counter_in_a_trigger(s):
+    s.trigger("AFTER INSERT ON item", COUNTED)
+    s.trigger("BEFORE UPDATE ON item", COUNTED)
+    total = 0
+    for locks in ("wait", "optimistic"):
+        for level in ("serializable", "repeatable read", "read committed"):
+            s.set(f"row_locks = {locks}", f"default_transaction_isolation = '{level}'")
+            s.repeat(
+                5, "INSERT INTO item (n) VALUES (0)", "UPDATE item SET n = n + 1 WHERE id = (SELECT min(id) FROM item)"
+            )
+            total += 15
+        s.repeat(5, "BEGIN", "INSERT INTO item (n) VALUES (1)", "COMMIT")
+    assert s.run(s.two, "SELECT count(*), sum(n) FROM item") == [(total + 30, total + 30)]
+    assert s.run(s.two, "SELECT n FROM c WHERE id = 3") == [(2 * total + 30,)]
+
+
+def test_idioms_under_contention(s):
+    store = "UPDATE c SET n = v + 1 WHERE id = {}; RETURN v; END"
+    s.define(
+        "FUNCTION locking() RETURNS integer",
+        "DECLARE v integer; BEGIN SELECT n INTO v FROM c WHERE id = 1 FOR UPDATE;" + store.format(1),
+    )
+    s.define(
+        "FUNCTION advised() RETURNS integer",
+        "DECLARE v integer; BEGIN PERFORM pg_advisory_xact_lock(1); v := (SELECT n FROM c WHERE id = 2);"
+        + store.format(2),
+    )
+    s.define(
+        "FUNCTION merged(k integer) RETURNS void",
+        """BEGIN LOOP UPDATE c SET n = n + 1 WHERE id = k; EXIT WHEN found;
+        BEGIN INSERT INTO c VALUES (k, 1); RETURN; EXCEPTION WHEN unique_violation THEN END; END LOOP; END""",
+    )
+    s.define(
+        "FUNCTION job() RETURNS integer",
+        """DECLARE v integer; BEGIN WITH next AS (SELECT id FROM item WHERE n = 0 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED)
+        UPDATE item SET n = n + 1 FROM next WHERE item.id = next.id RETURNING item.id INTO v; RETURN v; END""",
+    )
+    for function in ("locking", "advised"):
+        assert sorted(s.repeat(20, f"SELECT {function}()")) == [[(n,)] for n in range(60)]
+    s.together(lambda con: [s.run(con, f"SELECT merged({k})") for k in range(10, 30)])
+    assert s.run(s.one, "SELECT n FROM c WHERE id >= 10") == [(3,)] * 20
+    s.run(s.one, "INSERT INTO item (n) SELECT 0 FROM generate_series(1, 60)")
+    jobs = s.together(lambda con: [*iter(lambda: s.run(con, "SELECT * FROM job()")[0][0], None)])
+    assert sorted(sum(jobs, [])) == [*range(1, 61)]
+
+
+def test_the_calling_statement_keeps_its_snapshot(s):
+    body = "BEGIN PERFORM pg_advisory_xact_lock(1); RETURN (SELECT sum(n) FROM c); END"
+    s.define("FUNCTION latest() RETURNS integer", body)
+    s.define("FUNCTION kept(k integer) RETURNS integer STABLE", "BEGIN RETURN (SELECT n FROM c WHERE id = k); END")
+    s.run(s.one, "BEGIN", "SELECT pg_advisory_xact_lock(1)", "UPDATE c SET n = 1")
+    answer = s.blocked(s.two, "SELECT latest(), kept(k), (SELECT n FROM c WHERE id = k) FROM generate_series(1, 2) k")
+    s.run(s.one, "COMMIT")
+    assert answer() == [(3, 0, 0)] * 2
+
+
+def test_a_row_that_changes_while_a_routine_waits_is_not_lost(s):
+    body = """BEGIN RAISE NOTICE 'from %', x; PERFORM pg_notify('c', x::text), pg_advisory_lock(5); INSERT INTO log VALUES (x);
+        PERFORM set_config('my.calls', current_setting('my.calls') || 'x', false);
+        UPDATE c SET n = n + 1 WHERE id = 2; RETURN x + 1; END"""
+    s.define("FUNCTION f(x integer) RETURNS integer", body)
+    s.run(s.two, "LISTEN c", "SET my.calls = ''")
+    s.run(s.one, "BEGIN", "UPDATE c SET n = 10")
+    answer = s.blocked(s.two, "UPDATE c SET n = f(n) WHERE id = 1 RETURNING n")
+    s.run(s.one, "COMMIT")
+    assert answer() == [(11,)]
+    assert s.two.take_notices() == ["NOTICE: from 10"]
+    assert [one.payload for one in s.two.notifies(timeout=DEADLINE_S, stop_after=1)] == ["10"]
+    assert s.run(s.two, "SELECT log.n, c.n, current_setting('my.calls') FROM log, c WHERE id = 2") == [(10, 11, "x")]
+    assert s.run(s.two, "SELECT pg_advisory_unlock(5), pg_advisory_unlock(5)") == [(True, False)]
+
+
+@pytest.mark.parametrize("timing", ["BEFORE", "AFTER"])
+def test_a_row_is_locked_before_its_trigger_locks_others(s, timing):
+    s.trigger(f"{timing} UPDATE ON item", COUNTED)
+    s.run(s.one, "INSERT INTO item VALUES (1, 0)", "BEGIN", "SELECT * FROM item FOR UPDATE")
+    answer = s.blocked(s.two, "UPDATE item SET n = n + 1 RETURNING n")
+    s.run(s.one, "UPDATE item SET n = n + 1", "COMMIT")
+    assert (answer(), s.run(s.one, "SELECT n FROM c WHERE id = 3")) == ([(2,)], [(2,)])
+
+
+def test_a_trigger_does_not_reject_a_stale_row(s):
+    s.trigger("BEFORE UPDATE ON c", "BEGIN IF NEW.n < 0 THEN RAISE 'overdrawn'; END IF; RETURN NEW; END")
+    s.run(s.one, "BEGIN", "UPDATE c SET n = 5 WHERE id = 1")
+    answer = s.blocked(s.two, "UPDATE c SET n = n - 1 WHERE id = 1 RETURNING n")
+    s.run(s.one, "COMMIT")
+    assert answer() == [(4,)]
+
+
+def test_a_nested_rerun_takes_no_sequence_value_of_an_earlier_statement(s):
+    s.run(s.one, "BEGIN", "UPDATE c SET n = 1 WHERE id = 1")
+    s.run(s.two, "BEGIN")
+    body = "INSERT INTO item (n) VALUES (0); UPDATE c SET n = nextval('item_id_seq') WHERE id = 1; INSERT INTO item (n) VALUES (0)"
+    answer = s.blocked(s.two, f"DO $$ BEGIN {body}; END $$")
+    s.run(s.one, "COMMIT")
+    answer()
+    assert s.run(s.two, "SELECT id FROM item UNION ALL SELECT n FROM c WHERE id = 1 ORDER BY 1") == [(1,), (2,), (3,)]
+
+
+def test_lock_errors_can_be_caught(s):
+    s.run(s.one, "BEGIN", "UPDATE c SET n = 1 WHERE id = 1")
+    for statement in ("PERFORM FROM c FOR UPDATE NOWAIT", "SET lock_timeout = 20; UPDATE c SET n = 7"):
+        handler = "EXCEPTION WHEN lock_not_available THEN INSERT INTO log VALUES (1)"
+        s.run(s.two, "BEGIN", f"DO $$ BEGIN UPDATE c SET n = 2 WHERE id = 2; {statement}; {handler}; END $$")
+        assert s.run(s.three, "SELECT n FROM c WHERE id = 2 FOR UPDATE") == [(0,)]
+        s.run(s.two, "COMMIT")
+    assert s.run(s.two, "SELECT count(*) FROM log") == [(2,)]
+
+
+def test_a_deadlock_is_detected(s):
+    s.run(s.one, "BEGIN", "UPDATE c SET n = 1 WHERE id = 1")
+    answer = s.blocked(s.two, "DO $$ BEGIN UPDATE c SET n = 2 WHERE id = 2; UPDATE c SET n = 2 WHERE id = 1; END $$")
+    assert state_of(s.run, s.one, "DO $$ BEGIN UPDATE c SET n = 1 WHERE id = 2; END $$") == "40P01"
+    answer()
+    assert s.run(s.two, "SELECT sum(n) FROM c") == [(4,)]
+
+
+@pytest.mark.parametrize("locks", ["wait", "optimistic"])
+def test_a_loop_sees_other_commits(s, locks):
+    s.set(f"row_locks = {locks}")
+    s.define("FUNCTION ready() RETURNS boolean STABLE", "BEGIN RETURN (SELECT n > 1 FROM c WHERE id = 1); END")
+    body = """PERFORM pg_advisory_lock(1); WHILE (SELECT n FROM c WHERE id = 1) = 0 LOOP PERFORM pg_sleep(0.001); END LOOP;
+        PERFORM pg_advisory_lock(2); WHILE NOT ready() LOOP END LOOP"""
+    polling = s.pool.submit(s.run, s.two, f"DO $$ BEGIN {body}; END $$")
+    for step in (1, 2):
+        eventually(lambda step=step: len(s.two.session.coordination.advisory) == step, "it polls")
+        s.run(s.one, f"UPDATE c SET n = {step}")
+    polling.result(DEADLINE_S)
+
+
+@pytest.mark.parametrize("commit", ["", "COMMIT;"])
+def test_a_procedure_runs_again_only_before_it_has_committed(s, commit):
+    s.set("default_transaction_isolation = 'repeatable read'")
+    s.define(
+        "PROCEDURE p()", f"BEGIN INSERT INTO log VALUES (1); RAISE NOTICE 'once'; {commit} UPDATE c SET n = n + 1; END"
+    )
+    s.run(s.one, "BEGIN", "UPDATE c SET n = 1")
+    answer = s.blocked(s.two, "CALL p()")
+    s.run(s.one, "COMMIT")
+    assert state_of(answer) == "40001" if commit else answer() is None
+    assert s.two.take_notices() == ["NOTICE: once"]
+    assert s.run(s.two, "SELECT count(*), (SELECT max(n) FROM c) FROM log") == [(1, 1 if commit else 2)]
+
+
+def test_a_replay_repeats_no_effect(s):
+    s.set("row_locks = optimistic")
+    s.trigger(
+        "AFTER INSERT ON item", "BEGIN RAISE NOTICE 'once'; NOTIFY c; INSERT INTO log VALUES (NEW.id);" + COUNTED[5:]
+    )
+    s.run(s.two, "BEGIN", "INSERT INTO item (n) VALUES (0)")
+    s.run(s.one, "INSERT INTO item (n) VALUES (0)")
+    s.run(s.two, "COMMIT")
+    assert s.two.take_notices() == ["NOTICE: once"]
+    assert s.run(s.two, "SELECT log.n, c.n FROM log, c WHERE id = 3 ORDER BY 1") == [(1, 2), (2, 2)]
+
+
+def test_nested_reads_are_serializable(s):
+    s.set("default_transaction_isolation = serializable")
+    body = "BEGIN IF (SELECT sum(n) FROM c) = 0 THEN UPDATE c SET n = 1 WHERE id = k; END IF; END"
+    s.define("FUNCTION f(k integer) RETURNS void", body)
+    s.run(s.one, "BEGIN", "SELECT f(1)")
+    s.run(s.two, "SELECT f(2)")
+    assert state_of(s.run, s.one, "COMMIT") == "40001"
+
+
+def test_one_trigger_writes_all_kinds_of_table(s):
+    s.run(
+        s.one,
+        "CREATE LOCAL TABLE here (n integer PRIMARY KEY)",
+        "CREATE DISTRIBUTED TABLE spread (n integer PRIMARY KEY)",
+    )
+    s.trigger(
+        "AFTER INSERT ON here", "BEGIN INSERT INTO spread VALUES (NEW.n); UPDATE c SET n = 1 / NEW.n; RETURN NEW; END"
+    )
+    assert state_of(s.run, s.one, "INSERT INTO here VALUES (1), (0)") == "22012"
+    s.run(s.one, "INSERT INTO here VALUES (-1)")
+    assert s.run(s.one, "SELECT * FROM here, spread") == [(-1, -1)]
+    assert s.run(s.two, "SELECT sum(n) FROM c") == [(-3,)]
+
+
+@pytest.mark.parametrize(("locks", "seed"), [("wait", 1), ("optimistic", 2)])
+def test_random_transfers_keep_their_books(s, locks, seed):
+    """The outer statement, its routine and a trigger all write, on different snapshots."""
+    s.set(f"row_locks = {locks}")
+    s.trigger("AFTER UPDATE ON c", "BEGIN INSERT INTO log VALUES (NEW.n - OLD.n); RETURN NEW; END")
+    body = """BEGIN UPDATE c SET n = n - 1 WHERE id = k;
+        BEGIN UPDATE c SET n = n + 9 WHERE id = k; RAISE 'undo'; EXCEPTION WHEN raise_exception THEN END; RETURN 1; END"""
+    s.define("FUNCTION take(k integer) RETURNS integer", body)
+
+    def transfer(con):
+        choice, done = random.Random(seed * 3 + s.all.index(con)), 0
+        for _ in range(25):
+            source, target = choice.sample((1, 2, 3), 2)
+            sql = f"UPDATE c SET n = n + take({source}) WHERE id = {target}"
+            try:
+                s.run(con, *choice.choice([[sql], ["BEGIN", sql, "COMMIT"], [f"DO $$ BEGIN {sql}; END $$"]]))
+                done += 1
+            except exdbsql.OperationalError as error:
+                assert error.sqlstate == "40P01"
+                s.run(con, "ROLLBACK")
+        return done
+
+    done = sum(s.together(transfer))
+    assert s.run(s.one, "SELECT count(*), sum(abs(n)), (SELECT sum(n) FROM c) FROM log") == [(2 * done, 2 * done, 0)]
