@@ -118,8 +118,10 @@ class Commands:
             self.store_row(node.targets, row)
         else:
             count = self.builder.kept(self.run(query, results.changed if is_static else results.counted, True))
-        words = first_keywords(query.text, 1) if isinstance(query, nodes.Sql) else ()
-        self.count(count, sets_found=any(word in _SETTING_FOUND for word in words))
+        words = first_keywords(query.text, 2) if isinstance(query, nodes.Sql) else ()
+        if words == ("SET", "TRANSACTION"):
+            self.builder.add(f"{NEW_TRANSACTION}{self.host}.transaction(txn)")
+        self.count(count, sets_found=any(word in _SETTING_FOUND for word in words[:1]))
 
     def perform(self, node: nodes.Perform) -> None:
         self.count(self.builder.kept(self.run(node.query, results.counted)))

@@ -118,7 +118,7 @@ class RoutineHost(Protocol):
         ...
 
     def transaction(self, txn: "Transaction") -> "Transaction":
-        """The transaction in which a routine goes on after a CALL or DO, which may have ended `txn`."""
+        """The transaction in which a routine goes on after a CALL, DO or SET TRANSACTION, which may have ended `txn`."""
         ...
 
     def prepare(

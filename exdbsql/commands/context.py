@@ -250,6 +250,9 @@ class CommandSession(Protocol):
     def commit(self) -> None:
         """Commit the open transaction."""
 
+    def fire_deferred(self, transaction: Transaction, at_commit: bool = True) -> None:
+        """Fire the deferred triggers, or those that are no longer deferred."""
+
     def renew(self) -> None:
         """Release the snapshot of a transaction that has not written."""
 

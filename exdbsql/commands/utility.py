@@ -272,7 +272,12 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
     else:
         if not deferred and session.block.transaction is not None:
             session.coordination.lock_deferred(session.block.transaction)
-        session.enter_statement(replicated=not deferred).set_constraints(names, deferred=deferred)
+        transaction = session.enter_statement(replicated=not deferred)
+        transaction.set_constraints(names, deferred=deferred)
+        if not deferred and transaction.deferred_events is not None:
+            if transaction.log is not None:
+                transaction.log.append(None)  # a replay would fire them again
+            session.fire_deferred(transaction, False)
     return _done("SET CONSTRAINTS")
 
 

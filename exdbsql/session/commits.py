@@ -17,6 +17,7 @@ from exdbsql.engine.txn.catalogs import Step
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.triggers.deferred import fire_deferred
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import REPEATABLE_READ
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
@@ -66,6 +67,7 @@ class Committer:
                 transaction is None
                 or not transaction.is_plain
                 or transaction.has_savepoints
+                or transaction.deferred_events is not None
                 or block.cursors
                 or self.settings.before is not None
                 or block.modes.chosen is not UNSPECIFIED
@@ -122,16 +124,24 @@ class Committer:
         block = self._block
         transaction = block.transaction
         if transaction is not None and transaction.log is not None:
+            marks = len(self._locks.notifications.pending), len(self._locks.effects)
             try:
                 try:
+                    self.fire_deferred(transaction)
                     self._commit_any(transaction)
                 except ConflictError as conflict:
-                    commit_again(block, self.commit_transaction, conflict)
+                    commit_again(block, partial(self._commit_replayed, *marks), conflict)
             except BaseException:
                 block.rollback()
                 raise
             block.finish()
             return
+        if transaction is not None and transaction.deferred_events is not None:
+            try:
+                self.fire_deferred(transaction)
+            except BaseException:
+                block.rollback()
+                raise
         before, cursors = self.settings.before, block.cursors and block.held_cursors
         transaction = block.take()
         if transaction is not None:
@@ -152,6 +162,19 @@ class Committer:
                     block.locks.end()
         elif block.locks.active:
             block.locks.end()
+
+    def fire_deferred(self, transaction: Transaction, at_commit: bool = True) -> None:
+        """Fire the deferred triggers, or those that are no longer deferred. They can be cancelled."""
+        if transaction.deferred_events is not None:
+            fire = partial(fire_deferred, transaction, at_commit=at_commit)
+            self._guard.in_callers_context(self._guard.running.run, fire)
+
+    def _commit_replayed(self, notified: int, effects: int, transaction: Transaction) -> None:
+        """The replay has queued the deferred events again, so the effects of their last firing are undone."""
+        self._locks.notifications.rollback_to(notified)
+        self._locks.undo_effects(effects)
+        self.fire_deferred(transaction)
+        self.commit_transaction(transaction)
 
     def _commit_any(self, transaction: Transaction) -> None:
         """A transaction with only DDL is executed again after a conflict, so it commits if its statements are valid."""

@@ -277,11 +277,12 @@ class SessionLocks(LockOwner):
     def _lock_needs(self, needs: LockNeeds) -> None:
         """A statement that waited with the locks of its earlier attempts would cause deadlocks, so it releases them.
 
-        One with routines learns its needs step by step. It keeps all its locks once it has run several times.
+        One with routines learns its needs step by step. To make progress, it keeps them unless it must wait now.
         """
         wanted, earlier, attempt = self._wanted(needs.keys), needs.earlier, needs.attempt
-        if earlier is not None and not (needs.has_routines and attempt > PATIENT_ATTEMPTS):
-            self._unlock_rows(earlier, needs.keys)
+        if earlier is not None:
+            if not needs.has_routines:
+                self._unlock_rows(earlier, needs.keys)
             if self.acquire_all(wanted, waits=False):
                 return
             if not needs.has_claims and (attempt <= PATIENT_ATTEMPTS or _size(needs) <= FEW_KEYS):
@@ -460,12 +461,15 @@ class SessionLocks(LockOwner):
                 self.conflicts[store.definition.id] += 1
 
     def lost(self, transaction: Transaction, conflict: ConflictError) -> None:
-        """Record a conflict, and release the locks that optimistic transactions wait for."""
+        """Record a conflict, and release the locks that optimistic transactions wait for.
+
+        A routine with waiting locks gets no priority, which would lock its rows in another order than it does itself.
+        """
         self.count_conflict(conflict)
         if self.position:
             self._unlock_some(0, lambda request: request.keys if request.mode & IMPLICIT else set())
         store = self._engine.tables.get(conflict.table or "")
-        if store is not None and conflict is not self._refusal:
+        if store is not None and conflict is not self._refusal and not (self.waits and self.in_routine):
             self.losses = self.losses or Losses()
             keys = transaction.by_table[store].writes if store in transaction.by_table else ()
             self.losses.add(transaction, store, is_guarded=is_guarded(self.manager.guarded(), rows_of(store), keys))

@@ -349,6 +349,8 @@ class Pipeline:
                 else in_context(call, transaction, values)
             )
             running.shield()
+            if transaction.deferred_events is not None and transaction.is_open:
+                self._block.transaction = transaction
             if self._block.transaction is not None:  # a routine has used the block
                 self._committer.commit_block()
             elif planned.writes or transaction.by_table or locks.notifications.pending:
@@ -361,6 +363,11 @@ class Pipeline:
         except DefinitionsChanged:
             starts_over = True
             raise
+        except ConflictError:
+            if locks.waits and planned.statement.calls_routines and locks.losses is None:
+                starts_over = True  # the next attempt keeps the locks, so that the same rows cannot change again
+                locks.notifications.rollback_to(0)
+            raise
         finally:
             running.thread = BUSY
             if running.requested:
@@ -369,7 +376,7 @@ class Pipeline:
                 except StatementCancelled:
                     running.settle()
             if self._block.transaction is not None:
-                self._block.rollback()
+                self._block.rollback(keeps_locks=starts_over)
             if transaction.is_open:
                 try:
                     transaction.rollback()

@@ -109,6 +109,7 @@ class Session:
         )
         self.check_may_run, self.lock_tables = pipeline.check_may_run, pipeline.lock_tables
         self.commit, self.rollback, self.renew = committer.commit, committer.rollback, committer.renew
+        self.fire_deferred = committer.fire_deferred
         self.run_cancellable, self.record_copy = guard.run_cancellable, timer.finish_copy
         self.require_superuser, self.require_privilege = plans.require_superuser, plans.require_privilege
         self.require_create, self.check_roles = plans.require_create, plans.authorization.access

@@ -238,12 +238,12 @@ class TransactionBlock:
         for cursor in self.cursors.values():
             cursor.held = True
 
-    def rollback(self) -> None:
+    def rollback(self, *, keeps_locks: bool = False) -> None:
         """End the block and undo what it changed, settings and cursors included."""
         if self.transaction is not None:
             self.locks.counters.rollbacks += 1
         self.cursors = self.held_cursors
-        self.finish(undo=True)
+        self.finish(undo=True, keeps_locks=keeps_locks)
 
     def renew(self) -> None:
         """Let go of the snapshot of a transaction that has no changes and savepoints; its next statement takes another one."""
@@ -254,12 +254,12 @@ class TransactionBlock:
         if self.locks.active:
             self.locks.end()
 
-    def finish(self, *, undo: bool = False) -> None:
+    def finish(self, *, undo: bool = False, keeps_locks: bool = False) -> None:
         """End the block; its transaction is rolled back unless it was committed, and `undo` what it has set."""
         transaction = self.take(undo=undo)
         if transaction is not None:
             self._undo(transaction)
-        if self.locks.active:
+        if self.locks.active and not keeps_locks:
             self.locks.end()
 
     def _undo(self, transaction: Transaction) -> None:

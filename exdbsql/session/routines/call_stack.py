@@ -64,11 +64,13 @@ class CallStack:
 
     Attributes:
         top: the innermost one. Outside routines it is a root with the depth 0.
+        unused: the transaction that a procedure has begun, until it runs a statement.
     """
 
     def __init__(self, session: "Session") -> None:
         self.top = root = Activation()
         root.caller, root.depth, root.is_volatile, root.running = None, 0, False, "statement"
+        self.unused: Transaction | None = None
         self._session, self._locks = session, session.coordination
 
     def run(self, activation: Activation, function: Callable[..., Any], txn: Transaction, inputs: Sequence[Any]) -> Any:
@@ -94,7 +96,7 @@ class CallStack:
         finally:
             self.top = caller
             if depth == 1:
-                self._locks.in_routine = False
+                self._locks.in_routine, self.unused = False, None
             if activation.saved is not None:
                 suspension, self._locks.selected = activation.saved
                 txn.resume(suspension)

@@ -174,7 +174,7 @@ class SessionHost:
             raise Rerun(ConflictError("a concurrent transaction changed the statements that a routine executes"))
         if not self.stack.top.is_ready:
             self.stack.make_ready(self.stack.top, txn)
-        self._block.transaction = txn  # an autocommit statement has not entered it there
+        self._block.transaction, self.stack.unused = txn, None  # an autocommit statement has not entered it there
         if txn.log is not None and (not txn.log or txn.log[-1] is not None):
             txn.log.append(None)
 
@@ -237,10 +237,25 @@ class SessionHost:
             block.rollback()
         if chain:
             block.modes.choose(modes)
+        return self._begin(thread)
+
+    def begin_with(self, txn: Transaction, modes: Modes) -> bool:
+        """SET TRANSACTION. Return False unless it directly follows the COMMIT or ROLLBACK of a procedure."""
+        if self.stack.unused is not txn or txn.by_table or not self._may_commit:
+            return False
+        block, thread = self._block, self.guard.running.thread
+        self.guard.running.shield()
+        block.renew()
+        block.modes.choose(modes)
+        self._begin(thread)
+        return True
+
+    def _begin(self, thread: int) -> Transaction:
+        """Begin the next transaction of a procedure, and make it cancellable again."""
         self.session.consistency.before_snapshot(uses_replicated=True)
-        transaction = block.enter()
-        running.thread = thread
-        block.locks.check_cancelled()
+        transaction = self.stack.unused = self._block.enter()
+        self.guard.running.thread = thread
+        self._block.locks.check_cancelled()
         return transaction
 
     # Cursors

@@ -145,6 +145,7 @@ class NestedPlan:
     def _run_general(self, activation: Activation, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
         session, stack, locks = self._session, self._stack, self._locks
         locks.check_cancelled()
+        stack.unused = None
         if not activation.is_ready:
             stack.make_ready(activation, txn)
         planned = self.plan()

@@ -17,6 +17,7 @@ from exdbsql.commands.control import (
     Release,
     Rollback,
     RollbackTo,
+    SetModes,
     SetSavepoint,
     Show,
     Truncate,
@@ -74,6 +75,7 @@ class NestedUtility:
         self.called: Routine | None = None
         self.sql, self.shape = sql, Shape(self.tag)
         self._host, self._control, self._query = host, control, query
+        self._may_begin = not is_dynamic and first_keywords(sql, 2) == ("SET", "TRANSACTION")
         if isinstance(control, _TRANSACTION_CONTROL):
             raise NotSupportedError(
                 "EXECUTE of transaction commands is not implemented"
@@ -90,6 +92,8 @@ class NestedUtility:
         host, control = self._host, self._control
         if isinstance(control, Notify):  # in this form, it can be replayed
             host.session.coordination.call(txn, "notify", control.channel, control.payload)
+            return 0
+        if isinstance(control, SetModes) and self._may_begin and host.begin_with(txn, control.modes):
             return 0
         shape, rows, count, _ = self._in_block(txn, partial(self._run, values))
         self.tag, self.shape = self.tag if self._query else shape.kind, shape

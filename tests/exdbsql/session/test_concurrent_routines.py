@@ -7,8 +7,9 @@ from contextlib import ExitStack
 import pytest
 
 import exdbsql
-from real_nodes import nodes
 from waiting import DEADLINE_S, eventually
+
+from ..real_nodes import nodes
 
 SCHEMA = """
 CREATE TABLE c (id integer PRIMARY KEY, n integer NOT NULL)
