@@ -173,7 +173,7 @@ def test_the_client_fetches_a_refcursor(db):
 
 
 def test_depth(db):
-    body = "BEGIN INSERT INTO t VALUES (x); RETURN CASE x WHEN 0 THEN 0 ELSE (SELECT f(x - 1)) + 1 END; END"
+    body = "BEGIN INSERT INTO t VALUES (x); IF x = 0 THEN RETURN 0; END IF; RETURN (SELECT f(x - 1)) + 1; END"
     define(db, "FUNCTION f(x integer) RETURNS integer", body)
     assert failure(db, "SELECT f(-1)").sqlstate == "54001"
     assert rows(db, "SELECT f(200)") == [(200,)]
