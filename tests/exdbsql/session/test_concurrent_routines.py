@@ -3,6 +3,7 @@
 import random
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from itertools import chain
 
 import pytest
 
@@ -64,7 +65,7 @@ class Sessions:
         return [future.result(4 * DEADLINE_S) for future in futures]
 
     def repeat(self, times, *statements):
-        return sum(self.together(lambda con: [self.run(con, *statements) for _ in range(times)]), [])
+        return [*chain(*self.together(lambda con: [self.run(con, *statements) for _ in range(times)]))]
 
 
 @pytest.fixture(params=["standalone", pytest.param("cluster", marks=pytest.mark.slow)])
@@ -130,7 +131,7 @@ def test_idioms_under_contention(s):
     assert s.run(s.one, "SELECT n FROM c WHERE id >= 10") == [(3,)] * 20
     s.run(s.one, "INSERT INTO item (n) SELECT 0 FROM generate_series(1, 60)")
     jobs = s.together(lambda con: [*iter(lambda: s.run(con, "SELECT * FROM job()")[0][0], None)])
-    assert sorted(sum(jobs, [])) == [*range(1, 61)]
+    assert sorted(chain(*jobs)) == [*range(1, 61)]
 
 
 def test_the_calling_statement_keeps_its_snapshot(s):
