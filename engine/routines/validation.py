@@ -33,7 +33,8 @@ def check_syntax(text: str) -> None:
     words = first_keywords(text, 4)
     try:
         if is_ddl(words):
-            parse_ddl(text)
+            if "TABLE" not in words and "MATERIALIZED" not in words:  # with AS, the session parses these itself
+                parse_ddl(text)
         elif not any(word in _OTHER_COMMANDS for word in words[:1]):
             deeply(lambda: parse_statement(text, in_routine=True))
     except Error as error:
