@@ -432,7 +432,8 @@ class _Plans:
             return Lazy(partial(if_valid, partial(compiled, *arguments)))
 
         # Sessions with different DateStyles share no plans.
-        signature = Signature(parsed.placeholders, context.slots[count:], count, date_style.current.get())
+        is_nested = isinstance(types, VariableUses)
+        signature = Signature(parsed.placeholders, context.slots[count:], count, date_style.current.get(), is_nested)
         routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
         calls_volatile = any(routine.volatility == "volatile" for routine in routines)
         returns_rows = bound.query is not None or bound.columns

@@ -105,6 +105,10 @@ class RoutineHost(Protocol):
         """The compiled function of a trigger, as in `function`."""
         ...
 
+    def in_series(self, txn: "Transaction", work: Callable[["Transaction"], None]) -> None:
+        """Run `work`, which only calls routines. The running statement is suspended once for all of them."""
+        ...
+
     def call(self, txn: "Transaction", call: RoutineCall, inputs: Sequence[Any]) -> Any:
         """Run the procedure of a CALL."""
         ...

@@ -29,6 +29,7 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import Scan, walk
 from exdbsql.engine.query.ir.statements import CheckedRow, Insert, Update
+from exdbsql.engine.query.ir.volatility import VOLATILE
 from exdbsql.schema.model.table import Column as TableColumn
 from exdbsql.schema.model.table import Table
 
@@ -39,6 +40,7 @@ _ARITHMETIC: Final = re.compile(r"\(\{0\} [-+*] \{1\}\)|\(-\{0\}\)")
 _BRIEF_CALLS: Final = frozenset(
     ("+", "-", "*", "/", "%", "||", "cast", "greatest", "least", "nullif", "abs", "lower", "upper", "length")
 )
+_READ_SESSION: Final = frozenset(("current_user", "session_user", "current_setting"))
 _KNOWN: Final[dict[type, frozenset[str]]] = {
     Table: frozenset(("id", "name", "kind", "columns", "primary_key", "uniques", "checks", "is_populated")),
     TableColumn: frozenset(("name", "type", "not_null", "default")),
@@ -67,10 +69,15 @@ def is_harmless(parts: Any) -> bool:
     return True
 
 
-def is_brief(parts: Any) -> bool:
-    """Whether expressions finish quickly, never wait and need no transaction. It ignores what subqueries read."""
+def is_brief(parts: Any, *, is_nested: bool = False) -> bool:
+    """Whether expressions finish quickly, never wait and need no transaction. It ignores what subqueries read.
+
+    The statement of a routine can be cancelled in any form, so its calls need only be free of effects.
+    """
     for part in walk(parts):
         if isinstance(part, Call):
+            if is_nested and _has_no_effects(part):
+                continue
             if part.name not in _BRIEF_CALLS or "txn" in part.template or not _has_simple_types(part):
                 return False
             if part.names and part.name.isalpha() and part.name != "cast":  # it may be user-defined
@@ -80,6 +87,12 @@ def is_brief(parts: Any) -> bool:
         ):
             return False
     return True
+
+
+def _has_no_effects(call: Call) -> bool:
+    if call.routine is not None or call.template.startswith("own_") or call.name in VOLATILE:
+        return False
+    return "txn" not in call.template or call.name in _READ_SESSION
 
 
 def _has_simple_types(call: Call) -> bool:

@@ -37,12 +37,16 @@ class Binding(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """The placeholders of a statement, their slots, the number of literals before them, and the DateStyle."""
+    """The placeholders of a statement, their slots, the number of literals before them, and the DateStyle.
+
+    The statement of a routine `is_nested`. It gets stored values, and runs in the context of a general form.
+    """
 
     placeholders: Placeholders
     slots: Sequence[Slot]
     literals: int
     style: date_style.DateStyle
+    is_nested: bool = False
 
     @property
     def variables(self) -> dict[str, Slot]:
@@ -57,7 +61,10 @@ class Signature:
         name, variables = "short", self.variables
         in_context |= self.style is not date_style.DEFAULT
         in_context |= not all(_guard(slot, variable) or _is_rounded(slot) for variable, slot in variables.items())
-        body = [*_conversions(variables, in_context), *body]
+        if self.is_nested:
+            in_context = False
+        else:
+            body = [*_conversions(variables, in_context), *body]
         if any(slot < self.literals for slot in module.slots):
             body.insert(0, f"{''.join(f'p{slot}, ' for slot in range(self.literals))}= plan.literals")
         lines = []

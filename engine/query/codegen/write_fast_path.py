@@ -175,7 +175,7 @@ class _Compiler(ChangeCompiler):
         return "*drawn, " if pairs and self.has_reads else pairs
 
     def _require_brief(self, *parts: Any) -> None:
-        if not (is_brief(parts) and reads_few_rows(parts)):
+        if not (is_brief(parts, is_nested=self.signature.is_nested) and reads_few_rows(parts)):
             raise NotShort
         self.has_reads |= any(isinstance(part, Plan) for part in walk(parts))
         self.in_context |= reads_context(parts) or any(isinstance(part, Aggregate) for part in walk(parts))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import date, datetime
 from decimal import Decimal
+from functools import lru_cache
 from math import isfinite
 from typing import Any, Final
 
@@ -28,6 +29,8 @@ from exdbsql.schema.values.session_zone import (
 )
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
+_NODES: Final = frozenset((type(None), bool, int, str))
+"""The classes whose values are nodes of a document as they are."""
 
 
 class RawJson(str):
@@ -53,13 +56,32 @@ def node_of(value: Any) -> Any:
     if isinstance(value, Array):
         return [node_of(element) for element in value]
     if isinstance(value, Record):
-        return ordered((name, node_of(v)) for name, v in _fields(value))
+        return _object_of(value)
     return scalar_text(value)
+
+
+def _object_of(record: Record) -> dict[str, Any]:
+    values, types, made = record.values, record.shape.types, {}
+    for name, at in _members_in_order(record.shape.names):
+        value = values[at]
+        if type(value) is str or type(value) is Array:
+            value = embedded(value) if _is_json(types[at]) else value
+        made[name] = value if type(value) in _NODES else node_of(value)
+    return made
+
+
+@lru_cache(maxsize=256)
+def _members_in_order(names: tuple[str, ...]) -> tuple[tuple[str, int], ...]:
+    return tuple(ordered((name, at) for at, name in enumerate(names)).items())
+
+
+def _is_json(kind: Any) -> bool:
+    return kind.name in ("json", "json[]") and not kind.is_enum
 
 
 def _fields(record: Record) -> Iterator[tuple[str, Any]]:
     for value, (name, kind) in zip(record.values, record.attributes, strict=True):
-        yield name, embedded(value) if kind.name in ("json", "json[]") and not kind.is_enum else value
+        yield name, embedded(value) if _is_json(kind) else value
 
 
 def embedded(value: Any) -> Any:
@@ -84,6 +106,8 @@ def scalar_text(value: Any) -> str:
 
 def to_jsonb(value: Any) -> Jsonb:
     """``to_jsonb(value)``."""
+    if type(value) is Record:
+        return checked_document(_object_of(value))
     return value if isinstance(value, Jsonb) else checked_document(node_of(value))
 
 

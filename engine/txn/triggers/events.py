@@ -5,6 +5,7 @@ a referential action changes join the end of the queue. An AFTER STATEMENT event
 """
 
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.engine.mvcc.table import TableStore
@@ -17,8 +18,11 @@ from exdbsql.schema.base.preemption import give_way, preempted
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
 
-RowEvent = tuple[Key, Row | None, Row | None, Sequence[CompiledTrigger]]
-"""The new key, the old and the new row, and the AFTER triggers whose conditions hold."""
+RowEvent = tuple[Key, Row | None, Row | None, Sequence[CompiledTrigger] | None]
+"""The new key, the old and the new row, and the AFTER triggers whose conditions hold.
+
+None stands for all AFTER triggers. The garbage collector need not track such an event.
+"""
 
 
 class Transition:
@@ -66,13 +70,21 @@ def applying(
     return [one for one in triggers if one.condition is None or one.condition(txn, old, new)]
 
 
-def fire(txn: "Transaction", transition: Transition, rows: Sequence[RowEvent]) -> None:
-    """Call or defer the triggers of events."""
+def fire(txn: "Transaction", events: Events, rows: Sequence[RowEvent]) -> None:
+    """Call or defer the triggers of `rows`, which belong to `events`."""
+    if len(rows) > 1 and txn.given_values.host is not None:
+        txn.given_values.host.in_series(txn, partial(_fire, events, rows))
+    else:
+        _fire(events, rows, txn)
+
+
+def _fire(events: Events, rows: Sequence[RowEvent], txn: "Transaction") -> None:
+    transition, every = events.transition, events.triggers.after_row
     functions = transition.functions
     txn.trigger_depth += 1
     try:
         for _, old, new, triggers in rows:
-            for trigger in triggers:
+            for trigger in every if triggers is None else triggers:
                 if trigger.call.trigger.is_deferrable and txn.deferral.defers(trigger.call.trigger):
                     deferred.defer(txn, [(trigger, old, new)])
                 else:

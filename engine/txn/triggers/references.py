@@ -27,21 +27,25 @@ def fire_with_references(statement: "TriggeredStatement", events: Events, store:
     outgoing = links.outgoing.get(store, ()) if triggers.event != "DELETE" else ()
     if not (incoming or outgoing):
         if triggers.after_row:
-            fire(txn, events.transition, rows)
+            fire(txn, events, rows)
         return
     is_observed = triggers.has_early or any(statement.has_triggers(one.child) for one in incoming)
     for part in [[row] for row in rows] if is_observed and _may_go_singly(incoming, rows) else [rows]:
         if triggers.has_early:
-            fire(txn, events.transition, _only(part, early=True))
+            fire(txn, events, _only(events, part, early=True))
         _act_and_check(statement, incoming, part)
         for reference in outgoing:
             _check_written(statement, reference, part)
         if triggers.after_row:
-            fire(txn, events.transition, _only(part, early=False) if triggers.has_early else part)
+            fire(txn, events, _only(events, part, early=False) if triggers.has_early else part)
 
 
-def _only(rows: Sequence[RowEvent], *, early: bool) -> list[RowEvent]:
-    return [(key, old, new, [one for one in triggers if one.is_early is early]) for key, old, new, triggers in rows]
+def _only(events: Events, rows: Sequence[RowEvent], *, early: bool) -> list[RowEvent]:
+    every = events.triggers.after_row
+    return [
+        (key, old, new, [one for one in (every if triggers is None else triggers) if one.is_early is early])
+        for key, old, new, triggers in rows
+    ]
 
 
 def _may_go_singly(incoming: Sequence[Reference], rows: Sequence[RowEvent]) -> bool:

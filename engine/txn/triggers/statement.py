@@ -113,7 +113,8 @@ class TriggeredStatement:
             transition = self._transitions[triggers.key] = Transition()
             if triggers.before_statement:
                 for trigger in triggers.before_statement:
-                    fire(self.txn, transition, [(None, None, None, applying(self.txn, (trigger,), None, None))])
+                    event = None, None, None, applying(self.txn, (trigger,), None, None)
+                    fire(self.txn, Events(triggers, transition, None, []), [event])
 
     def after_statement(self, triggers: EventTriggers) -> None:
         """Queue the AFTER STATEMENT triggers, in the place of an earlier event that has not fired."""
@@ -136,7 +137,7 @@ class TriggeredStatement:
             if events is self._open:
                 self._open = None
             if events.store is None:
-                fire(txn, events.transition, events.rows)
+                fire(txn, events, events.rows)
             elif events.rows:
                 fire_with_references(self, events, events.store)
 
@@ -170,11 +171,12 @@ class TriggeredStatement:
         by_kind = {event.lower(): self._select(target, event) for event in target.events}
         for kind, triggers in by_kind.items():
             self._lock(triggers, store, (action[1] for action in actions if action[0] == kind))
-        done = [
-            self._change_row(by_kind[kind], store, key, None if kind == "insert" else next(olds), new, accept)
-            for kind, key, new in actions
-        ]
-        self.writes.check_unique(store)
+        done: list[Row | None] = []
+        for kind, key, new in actions:
+            done += self._change_each(
+                by_kind[kind], store, [(key, None if kind == "insert" else next(olds), new)], accept
+            )
+        self.writes.end_change(store)
         return len(done) - done.count(None)
 
     def upsert(
@@ -204,7 +206,7 @@ class TriggeredStatement:
                 if (new := self._before_row(updates, store, *found, new, accept)) is not None:
                     touched.add(self._write(updates, store, *found, new))
                     written.append((new, True))
-        self.writes.check_unique(store)
+        self.writes.end_change(store)
         return written
 
     def change_rows(
@@ -223,12 +225,32 @@ class TriggeredStatement:
         if not keys:
             return ()
         self._lock(triggers, store, keys)
-        done: Sequence[Row | None]
         if triggers.before_row or triggers.before_statement or self.reads is not self.txn or len(keys) == 1:
-            done = [self._change_row(triggers, store, key, old, new, accept) for key, old, new in changes]
+            done = self._change_each(triggers, store, changes, accept)
         else:
             done = self._change_batch(triggers, store, keys, olds, news, accept)
-        self.writes.check_unique(store)
+        self.writes.end_change(store)
+        return done
+
+    def _change_each(
+        self,
+        triggers: EventTriggers,
+        store: TableStore,
+        changes: Iterable[tuple[Key, Row | None, Row | None]],
+        accept: Accept,
+    ) -> Sequence[Row | None]:
+        done: list[Row | None] = []
+        events: list[RowEvent] = []
+        changed, before_row, write = self._changed, self._before_row, self.writes.one
+        for key, old, new in changes:
+            is_done = changed is not None and old is not None and (store, key) in changed
+            done.append(row := None if is_done else before_row(triggers, store, key, old, new, accept))
+            if row is not None:
+                row = None if new is None else row
+                events.append((write(store, key, old, row), old, row, None))
+                if changed is not None:
+                    changed.add((store, key))
+        self._queue_rows(triggers, store, events)
         return done
 
     def _change_batch(
@@ -241,24 +263,14 @@ class TriggeredStatement:
         accept: Accept,
     ) -> Sequence[Row | None]:
         if news is None:
-            self.writes.delete(store, keys)
+            self.txn.delete_many(store, keys)
         else:
             news = news if accept is None else list(map(accept, news))
             keys = self.writes.insert(store, news) if olds[0] is None else self.writes.update(store, keys, news)
-        self._queue_rows(triggers, store, zip(keys, olds, news or repeat(None), repeat(triggers.after_row)))
+        self._queue_rows(triggers, store, zip(keys, olds, news or repeat(None), repeat(None)))
         return news or olds
 
     # Single rows
-
-    def _change_row(
-        self, triggers: EventTriggers, store: TableStore, key: Key, old: Row | None, new: Row | None, accept: Accept
-    ) -> Row | None:
-        if old is not None and self._changed is not None and (store, key) in self._changed:
-            return None
-        row = self._before_row(triggers, store, key, old, new, accept)
-        if row is not None:
-            self._write(triggers, store, key, old, None if new is None else row)
-        return row
 
     def _before_row(
         self, triggers: EventTriggers, store: TableStore, key: Key, old: Row | None, new: Row | None, accept: Accept
@@ -302,13 +314,13 @@ class TriggeredStatement:
         if self._changed is not None:
             self._changed.add((store, key))
         key = self.writes.one(store, key, old, new)
-        self._queue_rows(triggers, store, ((key, old, new, triggers.after_row),))
+        self._queue_rows(triggers, store, ((key, old, new, None),))
         return key
 
     def _queue_rows(self, triggers: EventTriggers, store: TableStore, events: Iterable[RowEvent]) -> None:
         queue, transition = self._queue, self._transitions[triggers.key]
         if triggers.has_after_conditions:
-            events = [(key, old, new, applying(self.txn, all_, old, new)) for key, old, new, all_ in events]
+            events = [(key, old, new, applying(self.txn, triggers.after_row, old, new)) for key, old, new, _ in events]
         if triggers.has_transition_tables:
             events = list(events)
             transition.old_rows += [event[1] for event in events if event[1] is not None]

@@ -7,6 +7,7 @@ once if it is free, because the triggers of later rows must see that row.
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
@@ -33,82 +34,61 @@ class Writes:
         unproven: the tables whose foreign keys the statement must check.
     """
 
-    __slots__ = ("_moves", "_start", "_unchecked", "txn", "unproven")
+    __slots__ = ("_moves", "_start", "txn", "unproven")
 
     def __init__(self, txn: "Transaction") -> None:
         self.txn = txn
         self.unproven: set[TableStore] = set()
-        self._start = len(txn._undo)
-        self._unchecked: dict[Key, None] = {}
+        self._start = txn.undo_length
         self._moves: list[Move] = []
 
     def one(self, store: TableStore, key: Key, old: Row | None, new: Row | None) -> Key:
         """Insert, replace or delete a row. Return its key afterwards."""
         txn = self.txn
-        if new is None:
-            txn.delete(store, key)
-        elif old is None:
-            key = txn.insert(store, new)
-        else:
-            txn.update(store, key, new)
-            if txn._moves:
-                key = txn._moves[0][2]
-        self._written(store, (key,))
-        return key
+        if old is None:
+            assert new is not None
+            return txn.insert(store, new)
+        if new is None or store.key_of is None or (new_key := store.key_of(new)) is key or same(new_key, key):
+            txn._database.code[store].write(txn, store, key, old, new)
+            return key
+        txn.put(store, key, None)
+        if txn.get(store, new_key) is None:
+            txn.put(store, new_key, new)
+        else:  # a later row may give up this key
+            self._moves.append((store, key, new_key, new))
+        return new_key
 
     def insert(self, store: TableStore, rows: Sequence[Row]) -> Sequence[Key]:
         """Insert rows, and return their keys."""
-        txn = self.txn
-        start = len(txn._undo)
-        txn.insert_many(store, rows)
-        keys = [key for _, written, _ in txn._undo[start:] for key in written]
-        self._written(store, keys)
-        return keys
+        start = self.txn.undo_length
+        self.txn.insert_many(store, rows)
+        return list(self.txn.written_since(start)[store])
 
     def update(self, store: TableStore, keys: Sequence[Key], rows: Sequence[Row]) -> Sequence[Key]:
         """Replace rows, and return their new keys."""
         self.txn.update_many(store, dict(zip(keys, rows, strict=True)))
         if self.txn._moves:
-            moved = {old: new for _, old, new, _ in self.txn._moves}
-            keys = [moved.get(key, key) for key in keys]
-        self._written(store, keys)
+            self._moves, self.txn._moves = self.txn._moves, None
+            moved = {old: new for _, old, new, _ in self._moves}
+            return [moved.get(key, key) for key in keys]
         return keys
 
-    def delete(self, store: TableStore, keys: Sequence[Key]) -> None:
-        """Delete rows."""
-        self.txn.delete_many(store, keys)
-        self._written(store, ())
-
-    def _written(self, store: TableStore, keys: Sequence[Key]) -> None:
-        txn = self.txn
-        if txn._moves:
-            moves, txn._moves = txn._moves, None
-            for move in moves:
-                if txn.get(store, move[2]) is None:
-                    txn.put(store, move[2], move[3])
-                else:  # a later row may give up this key
-                    self._moves.append(move)
-        if txn._checks_wanted:
-            txn._checks_wanted = False
-            self.unproven.add(store)
-            if store.checked_indexes:
-                self._unchecked.update(dict.fromkeys(keys))
-        if txn._database.memory_limit is not None:
-            txn._check_memory()
-        txn._statement_start = len(txn._undo)
-
-    def check_unique(self, store: TableStore) -> None:
-        """End a series of writes to one table. Raises IntegrityError 23505 if duplicates remain."""
+    def end_change(self, store: TableStore) -> None:
+        """End a series of writes to one table. Check unique keys (23505) and the memory limit (53200)."""
         txn = self.txn
         if self._moves:
             txn._moves, self._moves = self._moves, []
             txn.place_moved_rows()
             txn.placed_moves = ()
-            self._written(store, ())
-        if self._unchecked:
-            overlay, unchecked, self._unchecked = txn.by_table[store], self._unchecked, {}
-            keys = [key for key in unchecked if key in overlay.writes]
-            constraints.check_statement(overlay, keys, txn.snapshot, txn.deferral.deferred_of(store))
+        if txn._checks_wanted:
+            txn._checks_wanted = False
+            self.unproven.add(store)
+            if store.checked_indexes:
+                keys = list(txn.written_since(txn._statement_start)[store])
+                constraints.check_statement(txn.by_table[store], keys, txn.snapshot, txn.deferral.deferred_of(store))
+        if txn.counts_memory:
+            txn._check_memory()
+        txn._statement_start = txn.undo_length
 
     def undo(self) -> None:
         """Undo the statement and its triggers."""

@@ -77,6 +77,12 @@ class SessionHost:
         tables = {name: (call.row_type, rows) for name, rows in transition_tables.items()}
         return lambda txn, old, new: function.call_with(txn, (old, new), tables)
 
+    def in_series(self, txn: Transaction, work: Callable[[Transaction], None]) -> None:
+        """Run `work`, which only calls routines. They are treated as the expressions of a volatile routine are."""
+        activation = Activation()
+        activation.is_volatile = True
+        self.stack.run(activation, work, txn, ())
+
     def _function(self, call: RoutineCall | TriggerCall) -> SessionFunction:
         """Plans keep their calls, whose identity is much cheaper to look up than their value."""
         known = self._by_identity.get(id(call))
