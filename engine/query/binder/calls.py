@@ -29,7 +29,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, bare_name
+from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.registry import TYPES
@@ -126,7 +126,7 @@ def or_function(binder: ExpressionBinder, bind_field: Callable[[], Expr], name: 
 def identified(context: StatementContext, node: syntax.Call) -> syntax.Call:
     """The call under its function's own name. Only the system schemas have built-in functions."""
     if node.schema is not None and node.schema not in SYSTEM_SCHEMAS:
-        if node.schema not in context.names.schemas:
+        if node.schema not in (*context.names.schemas, TEMPORARY_SCHEMA):
             raise context.error(node, f'schema "{node.schema}" does not exist', sqlstate.INVALID_SCHEMA_NAME)
         raise context.error(node, f"function {node.schema}.{node.name} does not exist", sqlstate.UNDEFINED_FUNCTION)
     return node if node.name in context.functions or node.name in context.aggregates else standard_call(node)

@@ -46,7 +46,7 @@ from exdbsql.engine.query.ir.expressions import (
     ScalarSubquery,
 )
 from exdbsql.engine.query.ir.plan import used_rels
-from exdbsql.engine.query.ir.volatility import called_routines, gives_the_same
+from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, NUMERIC
@@ -209,7 +209,7 @@ class ExpressionCompiler:
             self.module.numeric = True
         if not expr.strict:
             return self.module.fill(expr.template, [self.value(a) for a in expr.args], expr.names)
-        if any(isinstance(a, Const) and a.value is None for a in expr.args) and any(called_routines(expr)):
+        if any(isinstance(a, Const) and a.value is None for a in expr.args) and self.module.calls_routine(expr):
             return "None"
         if expr.name in ("LIKE", "ILIKE") and len(expr.args) == 2 and _is_fixed(expr.args[1]):
             return self._like(expr)

@@ -12,6 +12,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.namespace import Namespace
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
+from exdbsql.engine.query.ir.volatility import called_routines
 from exdbsql.engine.query.rules.pipelining import Pipelining
 
 
@@ -44,6 +45,10 @@ class Module(Namespace):
 
     def __post_init__(self) -> None:
         self.root = Frame(self)
+
+    def calls_routine(self, value: Any) -> bool:
+        """Whether a plan or an expression calls a routine of the dictionary."""
+        return bool(self.database.dictionary.routines) and any(called_routines(value))
 
     def temporary(self) -> str:
         """A name for a value inside an expression."""

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from exdbsql.engine.query.codegen.column_scan import column_scan, enter
 from exdbsql.engine.query.codegen.memo import remembered
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, indented
+from exdbsql.engine.query.codegen.routine_calls import on_first_use
 from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InSubquery, Quantified, ScalarSubquery
 from exdbsql.engine.query.ir.plan import Plan, Project, Scan, SeekAccess, used_rels
@@ -31,6 +32,9 @@ class SubqueryCompiler:
     def call(self, plan: Plan, frame: Frame, wish: str, wrapper: str) -> str:
         """Source of ``wrapper`` (with ``{0}`` for the rows) over a plan: a variable, or a call with outer rows."""
         outer = sorted(used_rels(plan))
+        if not outer and self.module.calls_routine(plan):
+            spool = self.rows.iterators.spool
+            return on_first_use(self.module, plan, wish, lambda body: wrapper.format(spool(plan, body)))
         if not outer:
             key = (plan, wrapper)
             if key not in self.module.hoisted:
@@ -56,7 +60,7 @@ class SubqueryCompiler:
     def exists(self, expr: Exists, frame: Frame) -> str:
         """Whether a subquery has rows."""
         plan = expr.plan
-        if not isinstance(plan, Project):
+        if not isinstance(plan, Project) or (self.module.calls_routine(plan) and not used_rels(plan)):
             test = "(next(iter({0}), None) is not None)" if plan in self.module.pipelined else "bool({0})"
             return self.call(plan, frame, "exists_query", test)
         outer = sorted(used_rels(plan))

@@ -8,6 +8,14 @@ import exdbsql
 from tests.engine.query.test_volatile_calls import EXPRESSIONS, SCHEMA, STATEMENTS
 
 MORE_STATEMENTS = [
+    ("SELECT CASE WHEN k > 5 THEN (SELECT {f}) END FROM u", [(None,), (None,)], 0),
+    ("SELECT CASE WHEN k > 5 THEN (SELECT x FROM {f} x) END FROM u", [(None,), (None,)], 0),
+    ("SELECT CASE WHEN k > 5 THEN (SELECT x FROM (SELECT {f} x) s) END FROM u", [(None,), (None,)], 0),
+    ("SELECT CASE WHEN k > 5 THEN (WITH c AS (SELECT {f} x) SELECT x FROM c) END FROM u", [(None,), (None,)], 0),
+    ("SELECT k < 5 OR EXISTS (SELECT FROM t WHERE {f} > 0) OR k IN (SELECT {f}) FROM u", [(True,), (True,)], 0),
+    ("SELECT (SELECT {f}), (SELECT {f}) FROM u", [(1, 2), (1, 2)], 2),
+    ("SELECT k, x FROM u, {f} x", [(1, 1), (2, 1)], 1),
+    ("WITH c AS (SELECT {f}) SELECT 1", [(1,)], 0),
     ("SELECT {f} FROM t LIMIT 2", [(1,), (2,)], 2),
     ("SELECT k, {f} FROM t ORDER BY k DESC LIMIT 1", [(3, 1)], 1),
     ("SELECT k FROM t WHERE k = {f}", [(1,), (2,), (3,)], 3),
