@@ -55,7 +55,11 @@ def on_first_use(module: Module, plan: Plan, wish: str, code: Callable[[Frame], 
     key = ("on first use", id(plan), wish)
     if key not in module.hoisted:
         body, name, result = Frame(module), module.name(wish), module.root.assign("result", "[]")
-        module.root.define(name, [], body, f"{module.bind('kept', kept)}({result}, {code(body)})")
+        root, hoisted = module.root, module.hoisted
+        module.root, module.hoisted = body, dict(hoisted)  # The function also computes what its own loops need.
+        value = code(body)
+        module.root, module.hoisted = root, hoisted
+        root.define(name, [], body, f"{module.bind('kept', kept)}({result}, {value})")
         module.hoisted[key] = f"({result}[0] if {result} else {name}())"
         module.bind("plan", plan)  # Its id must stay taken.
     return module.hoisted[key]

@@ -138,6 +138,8 @@ class StreamCompiler:
     def _derived(self, plan: Derived, frame: Frame, once: bool) -> list[str]:
         if plan.lateral:
             rows = self.rows.subqueries.call(plan.plan, frame, "lateral_query", "{0}")
+        elif frame is not self.module.root and self.module.calls_routine(plan) and not used_rels(plan.plan):
+            rows = self.rows.subqueries.call(plan.plan, frame, "derived_query", "{0}")
         else:
             place = frame if used_rels(plan.plan) else self.module.root
             source = self.rows.iterators.iterator if once and place is frame else self.rows.iterators.spool
