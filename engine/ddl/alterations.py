@@ -238,5 +238,5 @@ def check_expressions(before: Dictionary, made: Dictionary) -> None:
     """
     if made.views:
         ISO_LITERALS.run(compiler().check_views, before, made)
-    if made.tables != before.tables or made.indexes != before.indexes or made.types != before.types:
+    if any(getattr(made, part) != getattr(before, part) for part in ("tables", "indexes", "types", "routines")):
         ISO_LITERALS.run(compiler().check_definitions, before, made)

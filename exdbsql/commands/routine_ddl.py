@@ -67,8 +67,7 @@ def _check_routine(session: CommandSession, statement: CreateRoutine, text: str)
     if is_checked and routine.aggregation is None:
         path, own = session.names.path, dict(routine.settings).get("search_path")
         path = path if own is None else path._replace(schemas=split_identifiers(own, ","))
-        if routine.language == "plpgsql":
-            validate_routine(routine, Names(made, path), text)
+        validate_routine(routine, Names(made, path), text)
 
 
 @contextmanager

@@ -13,13 +13,14 @@ from exdbsql.engine.query.binder.routine_lookup import Match, values_of, visible
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null, true
 from exdbsql.engine.query.ir.plan import AggregateCall, StateMachine
+from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.errors import DatabaseError, ProgrammingError
+from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
@@ -62,29 +63,27 @@ def bound_call(inner: ExpressionBinder, node: syntax.Call, match: Match) -> Aggr
     _, args, types = routine_calls.resolved_call(inner, node, match)
     assert match.routine.aggregation is not None
     state = types.actual(routine_type(context.dictionary, match.routine.aggregation.state_type))
-    machine = state_machine(inner, match.routine, base_and_domain(state)[0], [arg.known_type for arg in args])
+    machine = _state_machine(inner, match.routine, base_and_domain(state)[0], [arg.known_type for arg in args])
     call = AggregateCall(name, tuple(args) or (true(),), machine.final.known_type, False, None, ())
     return replace(call, template="own_aggregate({0})", nulls="keep", machine=machine)
 
 
-def state_machine(
+def _state_machine(
     binder: ExpressionBinder, routine: Routine, state_type: SqlType, types: Sequence[SqlType]
 ) -> StateMachine:
     """The functions of an aggregate for a state and arguments of these types."""
     options, rel = routine.aggregation, binder.context.new_rel()
     assert options is not None
     row: list[Expr] = [Column(kind, True, rel, at, "value") for at, kind in enumerate((state_type, *types))]
-    step, is_strict = _applied(binder, options.transition, row)
-    if step.known_type.name != state_type.name and not (step.known_type.is_text and state_type.is_text):
-        message = f"return type of transition function {options.transition} is not {state_type}"
-        raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
+    step, is_strict = applied(binder, options.transition, row)
+    step = operators.assigned(binder.context, None, step, state_type, "state")
     extra = [null(kind) for kind in types if options.final_extra]
-    final = row[0] if options.final is None else _applied(binder, options.final, [row[0], *extra])[0]
+    final = row[0] if options.final is None else applied(binder, options.final, [row[0], *extra])[0]
     initial = None if options.initial is None else state_type.parse(options.initial)
     return StateMachine(rel, len(types), initial, step, is_strict, final)
 
 
-def _applied(binder: ExpressionBinder, name: str, args: Sequence[Expr]) -> tuple[Expr, bool]:
+def applied(binder: ExpressionBinder, name: str, args: Sequence[Expr]) -> tuple[Expr, bool]:
     """The call of a function by its stored name, and whether that function is strict."""
     context = copy(binder.context)
     context.use_stored_names()

@@ -3,13 +3,16 @@
 from collections.abc import Iterator
 
 from exdbsql.engine.query.binder.definitions import new_expression, stored_expression
+from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.query import QueryBinder
+from exdbsql.engine.query.binder.routine_aggregates import applied
 from exdbsql.engine.query.binder.routine_calls import typed_call
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.engine.query.semantics.polymorphism import polymorphism
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
+from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.statements import split_statements
@@ -23,7 +26,7 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.syntax.parse import Placeholders, parse_expression, parse_statement
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.values.session_zone import in_utc
@@ -74,8 +77,11 @@ def _bound_query(sql: str, dictionary: Dictionary, routine: Routine | None) -> t
 
 
 def result_type(expression: str, dictionary: Dictionary) -> str:
-    """The type of a constant expression, as a routine names it."""
-    return str(new_expression(expression, dictionary, None, 1, "a definition")[2].known_type.unconstrained)
+    """The type of the call of an aggregate's function with constants, as a routine names it."""
+    node, context = parse_expression(expression), StatementContext(expression, dictionary, Placeholders(), ())
+    assert isinstance(node, syntax.Call)
+    binder = ExpressionBinder(context, Scope(context), QueryBinder(context), "an aggregate")
+    return str(applied(binder, node.name, list(map(binder.bind, node.args)))[0].known_type.unconstrained)
 
 
 def check_defaults(routine: Routine, dictionary: Dictionary) -> None:
