@@ -8,21 +8,21 @@ known and it depends on no definition. Any other is prepared when it is first re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.query.binder.simple_expressions import SimpleExpression
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, Param
+from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.routines import parts
 from exdbsql.engine.routines.casts import INPUTS, declared_fields, function_of, input_at
 from exdbsql.engine.routines.embedded import Expression
 from exdbsql.engine.routines.errors import fail
-from exdbsql.engine.routines.inputs import Environment, VisibleVariables, bind_simple, field_position, inputs_of
+from exdbsql.engine.routines.inputs import Environment, Simple, VisibleVariables, bind_simple, field_position, inputs_of
+from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
 from exdbsql.schema.plpgsql.nodes import Reference, Sql, Variable
@@ -30,15 +30,13 @@ from exdbsql.schema.types.catalog_types import is_vector
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.schema.values.record import Record
 
-_NEVER_NULL: Final = frozenset({"+", "-", "*", "/", "%", "cast", "abs"})
-"""Calls whose numeric result is NULL only if an argument is."""
-
 
 class Code(NamedTuple):
-    """The source of a value."""
+    """The source of a value. `is_signed` is false for an integer that is never negative."""
 
     source: str
     nullable: bool = True
+    is_signed: bool = True
 
 
 @dataclass(slots=True)
@@ -47,14 +45,16 @@ class Facts:
 
     Attributes:
         nullable: the variables that may become NULL.
+        signed: the variables that may become negative.
         buffered: the arrays whose single elements are assigned.
         bound: the expressions that can be part of the function. None marks the others.
-        is_pessimistic: whether any variable is taken to be nullable.
+        is_pessimistic: whether any variable is taken to be nullable and signed.
     """
 
     nullable: set[Variable] = field(default_factory=set)
+    signed: set[Variable] = field(default_factory=set)
     buffered: set[Variable] = field(default_factory=set)
-    bound: dict[Sql, SimpleExpression | None] = field(default_factory=dict)
+    bound: dict[Sql, Simple | None] = field(default_factory=dict)
     is_pessimistic: bool = False
 
 
@@ -75,7 +75,6 @@ class Builder:
         self.context = ""
         self.is_valid = True
         self._depth = 0
-        self._taken_for_not_null: set[Variable] = set()
         self._read: set[Variable] = set()
 
     # lines
@@ -130,33 +129,40 @@ class Builder:
     def held(self, variable: Variable) -> Code:
         """What the local of a variable holds."""
         self._read.add(variable)
-        nullable = self.facts.is_pessimistic or variable in self.facts.nullable
-        if not nullable:
-            self._taken_for_not_null.add(variable)
-        return Code(self.local(variable), nullable)
+        facts = self.facts
+        if facts.is_pessimistic:
+            return Code(self.local(variable))
+        return Code(
+            self.local(variable), variable in facts.nullable, variable in facts.signed or not variable.type.is_integer
+        )
 
     def hold(self, variable: Variable, value: Code) -> None:
         """Assign to the local of a variable."""
         if variable.not_null:
             message = f'null value cannot be assigned to variable "{variable.name}" declared NOT NULL'
-            value = Code(self.required(value, message), False)
-        self.note(variable, value.nullable)
+            value = Code(self.required(value, message), False, value.is_signed)
+        self.note(variable, value)
         self.add(f"{self.local(variable)} = {value.source}")
 
-    def note(self, variable: Variable, nullable: bool) -> None:
-        """Record that the local of a variable is assigned."""
-        if nullable:
-            self.facts.nullable.add(variable)
-            self.is_valid &= variable not in self._taken_for_not_null
+    def note(self, variable: Variable, value: Code) -> None:
+        """Record that the local of a variable gets a value."""
+        facts = self.facts
+        for known, holds in (
+            (facts.nullable, value.nullable),
+            (facts.signed, value.is_signed and variable.type.is_integer),
+        ):
+            if holds and variable not in known:
+                known.add(variable)
+                self.is_valid &= facts.is_pessimistic or variable not in self._read
 
     def read(self, reference: Reference) -> Code:
         """The value of a variable or of a declared field."""
         variable = reference.variable
-        name, nullable = self.held(variable)
+        name, nullable, _ = held = self.held(variable)
         if variable in self.facts.buffered:
             return Code(self.call(parts.whole, name), nullable)
         if variable.type.attributes is None:
-            return Code(name, nullable)
+            return held
         at = field_position(*reference)
         source = self.call(Record, name, self.constant(shape_of(variable.type))) if at is None else f"{name}[{at}]"
         return Code(f"(None if {name} is None else {source})" if nullable else source, nullable or at is not None)
@@ -177,7 +183,7 @@ class Builder:
         elif self.type_of(target) is None:
             self.store_part(variable, value.source, [self.constant(target.field)])
         else:
-            (name, nullable), fields = self.held(variable), self.module.temporary()
+            (name, nullable, _), fields = self.held(variable), self.module.temporary()
             self.add(
                 f"{fields} = [None] * {count} if {name} is None else [*{name}]" if nullable else f"{fields} = [*{name}]"
             )
@@ -198,11 +204,27 @@ class Builder:
 
     def store_element(self, variable: Variable, index: Code, value: Code) -> None:
         """``variable[index] := value``."""
+        self._change(variable, parts.with_element, index, value)
+
+    def store_appended(self, variable: Variable, sql: Sql) -> bool:
+        """Generate ``variable := variable || element`` in place. Return False for any other assignment."""
+        simple = self._bound(sql, variable.declared) if _is_plain_array(variable.declared) else None
+        match simple and simple.expr:
+            case Call(name="||" | "array_append", args=(Param(slot=slot), value)) if simple is not None:
+                is_same = inputs_of(sql)[simple.uses[slot].key.position] == Reference(variable)
+                if (
+                    is_same
+                    and not value.known_type.is_array
+                    and value.known_type.name == simple.uses[slot].type.name[:-2]
+                ):
+                    self._change(variable, parts.appended, self._inlined(sql, simple, value, variable.type.element))
+                    return True
+        return False
+
+    def _change(self, variable: Variable, function: Callable[..., Any], *values: Code) -> None:
         self.is_valid &= variable in self.facts.buffered or variable not in self._read
         self.facts.buffered.add(variable)
-        self.hold(
-            variable, Code(self.call(parts.with_element, self.local(variable), index.source, value.source), False)
-        )
+        self.hold(variable, Code(self.call(function, self.local(variable), *(one.source for one in values)), False))
 
     # expressions
 
@@ -220,24 +242,22 @@ class Builder:
 
     def converted(self, value: Code, source: SqlType, declared: SqlType | None) -> Code:
         """Convert the value of a local."""
-        return self.code(
-            self.environment.casts.expression(input_at(0, source, value.nullable), declared), [value.source]
-        )
+        return self.code(self.environment.casts.expression(input_at(0, source, value.nullable), declared), [value])
 
     def known(self, sql: Sql) -> Expr | None:
         """An expression as it was bound, if it is part of the function."""
         simple = self._bound(sql, None)
         return simple and simple.expr
 
-    def _bound(self, sql: Sql, declared: SqlType | None) -> SimpleExpression | None:
+    def _bound(self, sql: Sql, declared: SqlType | None) -> Simple | None:
         if sql not in self.facts.bound:
             self.facts.bound[sql] = None
             if not any(one.variable.is_dynamic for one in sql.mentions):
                 environment = self.environment
                 variables = VisibleVariables(sql, environment.on_conflict)
                 with suppress(Error):  # It is an error only if the expression is reached.
-                    simple, is_independent = bind_simple(sql, variables, environment.host.names(), declared)
-                    if simple is not None and is_independent and (simple.uses or not _divides(simple.expr)):
+                    simple = bind_simple(sql, variables, environment.host.names(), declared)
+                    if simple is not None and simple.is_independent and (simple.uses or not _divides(simple.expr)):
                         self.facts.bound[sql] = simple
         return self.facts.bound[sql]
 
@@ -246,52 +266,48 @@ class Builder:
         if simple is None:
             site = Expression(self.environment, sql, declared)
             return Code(f"{self.constant(site)}.run(txn, {self.inputs(sql)})", declared is not None)
+        return self._inlined(sql, simple, simple.expr, declared, mode)
+
+    def _inlined(self, sql: Sql, simple: Simple, whole: Expr, declared: SqlType | None, mode: str = "value") -> Code:
         inputs = inputs_of(sql)
         references = [inputs[variable.key.position] for variable in simple.uses]
-        sources: list[str] = []
+        sources: list[Code] = []
 
         def input_of(value: Code, kind: SqlType | None) -> Expr:
-            sources.append(value.source)
+            sources.append(value)
             return input_at(len(sources) - 1, kind, value.nullable)
 
         def from_locals(expr: Expr) -> Expr | None:
             match expr:
                 case Param():
                     return input_of(self.read(references[expr.slot]), expr.type)
-                case Call(name="subscript", args=(Param() as array, index)) if _is_plain_array(array.type):
-                    reference = references[array.slot]
-                    if reference.variable in self.facts.buffered:
-                        args = input_of(self.held(reference.variable), array.type), rewrite(index, from_locals)
-                        return replace(
-                            expr, template="element({0}, {1})", args=args, names=(("element", parts.element),)
+                case Call(args=(Param() as array, *rest)) if expr.name in parts.READERS and len(rest) < 2:
+                    variable = references[array.slot].variable
+                    if variable in self.facts.buffered:
+                        args = input_of(self.held(variable), array.type), *rewrite(tuple(rest), from_locals)
+                        template, names = (
+                            "read({0}, {1})" if rest else "read({0})",
+                            (("read", parts.READERS[expr.name]),),
                         )
-                case Call(strict=True) if expr.name in _NEVER_NULL and expr.known_type.is_numeric:
-                    args = rewrite(expr.args, from_locals)
-                    if all(arg.known_type.is_numeric for arg in args):
-                        return replace(expr, args=args, nullable=any(arg.nullable for arg in args))
-                    return replace(expr, args=args)
-                case Compare():
-                    left, right = rewrite((expr.left, expr.right), from_locals)
-                    return replace(expr, left=left, right=right, nullable=left.nullable or right.nullable)
+                        return replace(expr, template=template, args=args, names=names)
             return None
 
         def generated() -> Code:
-            return self.code(
-                self.environment.casts.expression(rewrite(simple.expr, from_locals), declared), sources, mode
-            )
+            return self.code(self.environment.casts.expression(rewrite(whole, from_locals), declared), sources, mode)
 
         return deeply(generated)
 
-    def code(self, expr: Expr, sources: Sequence[str], mode: str = "value") -> Code:
+    def code(self, expr: Expr, inputs: Sequence[Code], mode: str = "value") -> Code:
         """One Python expression. Code that needs lines of its own becomes a separate function."""
-        module = self.module
+        module, sources = self.module, [one.source for one in inputs]
+        expr, low, _ = narrowed(expr, {at for at, one in enumerate(inputs) if not one.is_signed})
         frame = Frame(module, module.root.lines, {}, {(INPUTS, at): source for at, source in enumerate(sources)})
         source = getattr(RowsCompiler(module).streams.expressions(frame), mode)(expr)
         if module.root.lines or module.clocks:
             for made in (module.root.lines, module.clocks, module.hoisted):
                 made.clear()
             source = self.call(function_of(expr, self.environment.casts.dictionary), "txn", tuple_of(sources))
-        return Code(source, expr.nullable)
+        return Code(source, expr.nullable, low < 0)
 
 
 def tuple_of(sources: Sequence[str]) -> str:

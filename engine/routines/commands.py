@@ -96,6 +96,8 @@ class Commands:
         builder, variable = self.builder, node.variable
         element = variable.declared.element
         match node.path:
+            case [] if builder.store_appended(variable, node.value):
+                pass
             case [] | [str()] as path:
                 target = Reference(variable, *map(str, path))
                 builder.store(target, builder.value(node.value, builder.type_of(target)))

@@ -35,11 +35,11 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference, Variable
-from exdbsql.schema.plpgsql.parser import parse_body
+from exdbsql.schema.plpgsql.parser import compilation_context, parse_body
 from exdbsql.schema.plpgsql.source import Heading
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.pseudo_types import TRIGGER, VOID, is_polymorphic
+from exdbsql.schema.types.pseudo_types import POLYMORPHIC, TRIGGER, VOID, is_polymorphic
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NAME, OID, RECORD, TEXT, SqlType, array_of, record_of
 from exdbsql.schema.values.array import Array
 
@@ -48,7 +48,7 @@ Setting = Callable[[str], str]
 
 _DEFAULTS: Final = {"plpgsql.variable_conflict": "error", "plpgsql.print_strict_params": "off"}
 _INLINE: Final = Routine("inline_code_block", "procedure", language="plpgsql")
-_OPTIMISTIC_PASSES: Final = 3
+_OPTIMISTIC_PASSES: Final = 4
 _TRIGGER_VARIABLES: Final = {
     "tg_name": NAME,
     "tg_when": TEXT,
@@ -69,7 +69,8 @@ def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting = _DE
     if routine.language == "sql":
         return compile_sql(call, host)
     if routine.result == TRIGGER.name:
-        raise NotSupportedError("trigger functions can only be called as triggers")
+        context = compilation_context(bare_name(routine.name), 1)
+        raise NotSupportedError("trigger functions can only be called as triggers", context=context)
     frame = _Frame(routine, call.argument_types, call.result_type)
     return frame.compile(routine.body, host, setting, _title(routine, host.names()))
 
@@ -154,14 +155,16 @@ class _Frame:
                 self.inputs.append(variable)
             if argument.mode in ("out", "inout", "table"):
                 outputs.append(variable)
-        if routine.result.startswith("any") and not outputs:
+        if routine.result in POLYMORPHIC and not outputs:
             self.initial[Variable("$0", _variable_type(result))] = None
         if trigger is not None:
             self.inputs = [Variable("old", result), Variable("new", result)]
             self.initial |= {Variable(name, kind): trigger[name] for name, kind in _TRIGGER_VARIABLES.items()}
         named |= {variable.name: variable for variable in (*self.inputs, *self.initial)}
-        is_row = len(outputs) > 1 or (bool(outputs) and routine.kind == "procedure")
-        if is_row:
+        is_row = len(outputs) > 1
+        if len(outputs) == 1:
+            result = outputs[0].declared if routine.kind == "procedure" else result
+        elif is_row:
             names = (one.name or f"column{number}" for number, one in enumerate(routine.outputs, 1))
             result = record_of(zip(names, (variable.type for variable in outputs), strict=True))
         self.result = Result(result, "set" if routine.returns_set else "value", outputs, is_row)
@@ -203,7 +206,7 @@ class _Frame:
             if self.result.form == "set":
                 builder.add(f"{RESULTS} = []")
             for variable in self.inputs:
-                builder.note(variable, variable not in self.present)
+                builder.note(variable, Code("", variable not in self.present))
                 if variable.type.attributes is not None and not self.is_trigger:
                     builder.store(Reference(variable), Code(builder.local(variable)))
             for variable, value in self.initial.items():

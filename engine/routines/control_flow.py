@@ -12,7 +12,7 @@ from typing import Any, Final
 from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
 from exdbsql.engine.query.ir.expressions import null
 from exdbsql.engine.routines import errors, parts, results
-from exdbsql.engine.routines.builder import Code
+from exdbsql.engine.routines.builder import Code, tuple_of
 from exdbsql.engine.routines.casts import Typed
 from exdbsql.engine.routines.commands import NEW_TRANSACTION, Commands
 from exdbsql.engine.routines.returns import Returns
@@ -124,9 +124,14 @@ class ControlFlow:
 
     def _if(self, node: nodes.If) -> None:
         builder = self._builder
-        if node.holder is not None:
-            holder = builder.call(_Holder(node.holder.name), self._commands.typed(node.subject))
-            builder.hold(node.holder, Code(holder, False))
+        if node.holder is not None and node.subject is not None:
+            holder, subject = node.holder, builder.known(node.subject)
+            if subject is None:
+                source = builder.call(_Holder(holder.name), self._commands.typed(node.subject))
+            else:
+                holder.declared = record_of([(holder.name, subject.known_type)])
+                source = tuple_of([builder.value(node.subject, subject.known_type).source])
+            builder.hold(holder, Code(source, False))
         otherwise: Callable[[], None] | None = partial(self.body, node.otherwise) if node.otherwise else None
         if node.otherwise is None:
             failure = builder.failure(sqlstate.CASE_NOT_FOUND, "case not found", "CASE statement is missing ELSE part.")
@@ -189,12 +194,12 @@ class ControlFlow:
     def _for_range(self, node: nodes.ForRange) -> None:
         builder = self._builder
         bounds = (("lower bound", node.first), ("upper bound", node.last), ("BY value", node.step))
-        values = [
-            builder.required(builder.value(sql, INTEGER), f"{what} of FOR loop cannot be null")
-            for what, sql in bounds
-            if sql
-        ]
-        numbers = builder.kept(builder.call(_numbers, str(node.is_reverse), *values))
+        values = {what: builder.value(sql, INTEGER) for what, sql in bounds if sql}
+        sources = [builder.required(value, f"{what} of FOR loop cannot be null") for what, value in values.items()]
+        numbers = builder.kept(builder.call(_numbers, str(node.is_reverse), *sources))
+        builder.note(
+            node.variable, values["upper bound" if node.is_reverse else "lower bound"]._replace(nullable=False)
+        )
         with self._loop(f"for {builder.local(node.variable)} in {numbers}", node.label):
             self.body(node.body)
         self._commands.set_found(f"bool({numbers})")

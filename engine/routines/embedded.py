@@ -14,7 +14,8 @@ from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.routines.casts import RowFunction, function_of, input_at
 from exdbsql.engine.routines.errors import add_context, fail
 from exdbsql.engine.routines.inputs import Environment, Key, Parameters, VisibleVariables, bind_simple, inputs_of
-from exdbsql.engine.routines.results import Finish, SingleValue
+from exdbsql.engine.routines.narrowing import narrowed
+from exdbsql.engine.routines.results import Finish, ResultRows, SingleValue
 from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
@@ -28,6 +29,8 @@ from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Shape
 
 _MAX_PREPARED: Final = 32
+_REFUSALS: Final = (" in PL/pgSQL", "transaction commands is not implemented")
+"""The ends of the messages with which the host refuses a kind of statement. These errors do not quote it."""
 
 
 class Embedded:
@@ -65,18 +68,18 @@ class Expression(Embedded):
     """An expression that is not part of the routine's own code. The type None gives its value as `Typed`."""
 
     def __init__(self, environment: Environment, sql: Sql, declared: SqlType | None) -> None:
-        super().__init__(environment, sql, SingleValue(environment.casts, declared))
+        super().__init__(environment, sql, SingleValue(environment.casts, declared, sql))
         self._declared = declared
 
     def _prepared(self, variables: VisibleVariables) -> RowFunction:
-        environment, sql = self._environment, self._sql
+        environment, sql, names = self._environment, self._sql, self._environment.host.names()
         try:
-            simple, is_independent = bind_simple(sql, variables, environment.host.names(), self._declared)
+            simple = bind_simple(sql, variables, names, self._declared)
         except Error as error:
             if error.sqlstate != sqlstate.UNDEFINED_FUNCTION:  # The session also knows the functions in Python.
                 raise
-            simple, is_independent = None, False
-        if simple is None or not is_independent:
+            simple = None
+        if simple is None or simple.needs_statement:
             return _statement(environment, sql.text, variables, sql.shown if simple is None else "", self._finish)
         keys: list[Key] = [variable.key for variable in simple.uses]
 
@@ -89,8 +92,19 @@ class Expression(Embedded):
             return Call(expr.type, True, "field", f"{{0}}.values[{field}]", (input_at(position, expr.type, False),))
 
         value = environment.casts.expression(rewrite(simple.expr, from_inputs), self._declared)
-        function = function_of(value, environment.casts.dictionary)
-        return function if keys else _with_context(function, sql.shown)
+        function = function_of(narrowed(value, ()).expr, names.dictionary)
+        if simple.is_independent:
+            return function if keys else _with_context(function, sql.shown)
+        environment.host.prepare(sql.text, variables, read_only=environment.is_read_only)  # checks the privileges
+
+        def while_current(txn: Transaction, inputs: Row) -> Any:
+            now = environment.host.names()
+            if now.dictionary is names.dictionary and (now.path is names.path or now.path == names.path):
+                return function(txn, inputs)
+            self._by_shapes.clear()
+            return self._select(txn, inputs)
+
+        return while_current
 
 
 class Dynamic:
@@ -146,6 +160,7 @@ def _statement(
     is_dynamic = isinstance(variables, Parameters)
     statement = environment.host.prepare(text, variables, read_only=environment.is_read_only, is_dynamic=is_dynamic)
     uses, pick = statement.uses, _picker(statement.uses)
+    is_part_of_statement = isinstance(finish, ResultRows)
 
     def run_embedded(txn: Transaction, inputs: Row) -> Any:  # `call_stack` knows this name, and `shown`.
         nonlocal uses, pick
@@ -156,6 +171,8 @@ def _statement(
             return statement, values
         try:
             outcome = statement.run(txn, values)
+            if is_part_of_statement:
+                return finish(txn, statement, outcome, values)
         except Error as error:
             _attribute(error, text, shown)
             raise
@@ -198,7 +215,7 @@ def _with_context(function: RowFunction, shown: str) -> RowFunction:
 def _attribute(error: Error, text: str, shown: str) -> None:
     """Make an error refer to embedded SQL. Its position must not be taken for one in the client's statement."""
     if error.position is None:
-        add_context(error, shown)
+        add_context(error, "" if error.context is None and error.message.endswith(_REFUSALS) else shown)
         return
     skipped = 0 if shown.startswith("SQL statement") or not text.startswith(SELECT) else len(SELECT)
     error.internal_query, error.internal_position = text[skipped:], max(error.position - skipped, 0)

@@ -4,7 +4,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from exdbsql.engine.query.binder.simple_expressions import SimpleExpression, bind_expression
+from exdbsql.engine.query.binder.simple_expressions import bind_expression
+from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.txn.routine_host import RoutineHost, Variable
 from exdbsql.schema import sqlstate
@@ -109,23 +110,32 @@ class Parameters:
         return Variable(Key(number - 1, None, f"${number}"), self._types[number - 1]) if is_given else None
 
 
-def bind_simple(
-    sql: nodes.Sql, variables: VisibleVariables, names: Names, declared: SqlType | None
-) -> tuple[SimpleExpression | None, bool]:
-    """Bind an expression that reads no table. An untyped literal gets the type `declared`.
+class Simple(NamedTuple):
+    """An expression that reads no table.
 
-    The second result says whether the expression is independent of the dictionary. Only then may its code be kept
-    outside the statement pipeline, which checks privileges and follows DDL.
+    Attributes:
+        is_independent: whether it depends on no definition, so that it can be part of the routine's function.
+        needs_statement: whether it depends on more than types and routines, so that only the pipeline may run it.
     """
+
+    expr: Expr
+    uses: tuple[Variable, ...]
+    is_independent: bool
+    needs_statement: bool
+
+
+def bind_simple(sql: nodes.Sql, variables: VisibleVariables, names: Names, declared: SqlType | None) -> Simple | None:
+    """Bind an expression if it reads no table. An untyped literal gets the type `declared`."""
     target = declared and base_and_domain(declared)[0].unconstrained
     needed: set[str] = set()
     token = looked_up.set(needed)
     try:
-        simple = bind_expression(sql.text, variables, names, None, None if target == RECORD else target)
+        bound = bind_expression(sql.text, variables, names, None, None if target == RECORD else target)
     finally:
         looked_up.reset(token)
+    if bound is None:
+        return None
     known = names.dictionary
-    depends = any(
-        name == ALL_NAMES or name in known.routines or name in known.types or names.is_relation(name) for name in needed
-    )
-    return simple, simple is not None and not depends and not simple.context.requirements
+    needs_statement = ALL_NAMES in needed or any(map(names.is_relation, needed))
+    depends = bool(bound.context.requirements) or any(name in known.routines or name in known.types for name in needed)
+    return Simple(bound.expr, bound.uses, not (depends or needs_statement), needs_statement)

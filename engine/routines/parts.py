@@ -1,12 +1,19 @@
 """Reads and assigns the parts of values: fields, elements, slices and the members of documents."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import takewhile
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.engine.query.library.array_blocks import assigned_block, assigned_cell
-from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice, element_at
+from exdbsql.engine.query.library.array_values import (
+    array_append,
+    array_length,
+    assigned_element,
+    assigned_slice,
+    cardinality,
+    element_at,
+)
 from exdbsql.engine.query.library.jsonb_subscripts import assigned_member
 from exdbsql.engine.routines.casts import Casts, Typed, declared_fields
 from exdbsql.engine.routines.errors import fail
@@ -69,6 +76,33 @@ def with_element(held: Any, index: int | None, value: Any) -> Buffer:
     buffer = Buffer(array.elements)
     buffer.array = array
     return buffer
+
+
+def appended(held: Any, value: Any) -> Buffer:
+    """``variable := variable || value``."""
+    buffer = held if type(held) is Buffer else Buffer(array_append(held, None).elements[:-1])
+    buffer.append(value)
+    buffer.array = None
+    return buffer
+
+
+def length(held: Any, dimension: int) -> int | None:
+    """``array_length(variable, dimension)``. A `Buffer` is never empty."""
+    return array_length(held, dimension) if type(held) is not Buffer else len(held) if dimension == 1 else None
+
+
+def size(held: Any) -> int:
+    """``cardinality(variable)``."""
+    return len(held) if type(held) is Buffer else cardinality(held)
+
+
+READERS: Final[dict[str, Callable[..., Any]]] = {
+    "subscript": element,
+    "array_length": length,
+    "array_upper": length,
+    "cardinality": size,
+}
+"""The functions that need not copy a `Buffer`, by the names of the calls that they replace."""
 
 
 def assigned(casts: Casts, txn: Transaction, variable: Variable, old: Any, value: Typed, *path: str | Bounds) -> Any:

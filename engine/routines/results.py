@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from itertools import repeat
 from typing import Any
 
 from exdbsql.engine.mvcc.versions import Row
@@ -12,7 +13,7 @@ from exdbsql.engine.txn.routine_host import Columns, NestedStatement, RoutineHos
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_text
-from exdbsql.schema.errors import raised_error
+from exdbsql.schema.errors import ProgrammingError, raised_error
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
@@ -46,15 +47,17 @@ def _columns(statement: NestedStatement) -> Columns:
 class SingleValue:
     """The value of an expression."""
 
-    def __init__(self, casts: Casts, declared: SqlType | None) -> None:
-        self._cast = RowCast(casts, [declared])
+    def __init__(self, casts: Casts, declared: SqlType | None, sql: nodes.Sql) -> None:
+        self._cast, self._context = RowCast(casts, [declared]), "query: " + sql.shown.partition('"')[2][:-1]
 
     def __call__(self, txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> Any:
         columns = _columns(statement)
         if len(columns) != 1:
-            fail(sqlstate.SYNTAX_ERROR, f"query returned {len(columns)} columns")
+            message = f"query returned {len(columns)} columns"
+            raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, context=self._context)
         if len(rows) > 1:
-            fail(sqlstate.CARDINALITY_VIOLATION, "query returned more than one row")
+            message = "query returned more than one row"
+            raise ProgrammingError(message, sqlstate=sqlstate.CARDINALITY_VIOLATION, context=self._context)
         row, function = rows[0] if rows else (None,), self._cast.function(columns)
         return (row if function is None else function(txn, row))[0]
 
@@ -118,23 +121,29 @@ def _parameters(statement: NestedStatement, values: Row) -> str | None:
     return f"parameters: {', '.join(shown)}" if shown else None
 
 
-def result_rows(casts: Casts, declared: SqlType) -> Finish:
+class ResultRows:
     """The `Finish` of RETURN QUERY, whose result is a list of values of the routine's type."""
-    kind = base_and_domain(declared)[0]
-    types, shape = declared_fields(kind) if kind.is_record else [declared], shape_of(kind)
-    cast = RowCast(casts, types, mismatch="structure of query does not match function result type")
 
-    def finish(txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> list[Any]:
-        columns = _columns(statement)
+    def __init__(self, casts: Casts, declared: SqlType) -> None:
+        self._casts, self._declared = casts, declared
+        self._type = kind = base_and_domain(declared)[0]
+        mismatch = "structure of query does not match function result type"
+        self._cast = RowCast(casts, declared_fields(kind) if kind.is_record else [declared], mismatch=mismatch)
+
+    def __call__(self, txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> list[Any]:
+        columns, kind, declared = _columns(statement), self._type, self._declared
         if not kind.is_record:
-            return [row[0] for row in cast.rows(txn, columns, rows)]
+            return [row[0] for row in self._cast.rows(txn, columns, rows)]
         if kind.attributes is None:
-            own = Shape(columns)
-            return [Record(row, own) for row in rows]
-        records = [Record(row, shape) for row in cast.rows(txn, columns, rows)]
-        return records if kind is declared else [casts.value(txn, (one, kind), declared) for one in records]
+            return list(map(Record, rows, repeat(Shape(columns))))
+        records = list(map(Record, self._cast.rows(txn, columns, rows), repeat(shape_of(kind))))
+        return records if kind is declared else [self._casts.value(txn, (one, kind), declared) for one in records]
 
-    return finish
+
+def require_row(typed: Typed) -> None:
+    """Refuse a result that is neither a row nor NULL."""
+    if typed[0] is not None and not typed[1].is_record:
+        fail(sqlstate.DATATYPE_MISMATCH, "cannot return non-composite value from function returning composite type")
 
 
 def returned_row(casts: Casts, declared: SqlType, mismatch: str) -> Callable[[Transaction, Typed], Record | None]:
@@ -144,9 +153,6 @@ def returned_row(casts: Casts, declared: SqlType, mismatch: str) -> Callable[[Tr
 
     def checked(txn: Transaction, typed: Typed) -> Record | None:
         value: Record | None = typed[0]
-        if value is not None and not typed[1].is_record:
-            message = "cannot return non-composite value from function returning composite type"
-            fail(sqlstate.DATATYPE_MISMATCH, message)
         if value is not None and kind.attributes is not None:
             value = cast.record(txn, value)
         return value if kind is declared else casts.value(txn, (value, kind), declared)

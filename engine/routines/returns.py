@@ -78,9 +78,7 @@ class Returns:
 
     def return_query(self, node: nodes.ReturnQuery) -> None:
         builder, commands = self._builder, self._commands
-        rows = builder.kept(
-            commands.run(node.query, results.result_rows(commands.environment.casts, self._result.type))
-        )
+        rows = builder.kept(commands.run(node.query, results.ResultRows(commands.environment.casts, self._result.type)))
         builder.add(f"{RESULTS} += {rows}")
         commands.count(f"len({rows})")
 
@@ -108,7 +106,10 @@ class Returns:
             return builder.converted(Code(name, value.nullable), kind, declared).source
         if isinstance(expr, Const) and expr.value is None and base_and_domain(declared)[1] is None:
             return "None"
-        typed, builder.context = builder.kept(self._commands.typed(sql)), casting
+        typed = builder.kept(self._commands.typed(sql))
         if base_and_domain(declared)[0].is_record:
+            builder.add(builder.call(results.require_row, typed))
+            builder.context = casting
             return builder.call(results.returned_row(casts, declared, mismatch), "txn", typed)
-        return builder.call(casts.value, "txn", typed, builder.constant(declared))
+        builder.context, kept = casting, builder.constant(declared)
+        return f"({typed}[0] if {typed}[1] is {kept} else {builder.call(casts.value, 'txn', typed, kept)})"

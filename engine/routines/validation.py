@@ -9,7 +9,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
-from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine
+from exdbsql.schema.plpgsql.parser import compilation_context
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.types.pseudo_types import TRIGGER, VOID, is_polymorphic, is_pseudo
 from exdbsql.schema.types.sql_types import RECORD, SqlType
@@ -25,7 +26,8 @@ def check_signature(routine: Routine, result: SqlType, arguments: Sequence[SqlTy
                 raise NotSupportedError(f"PL/pgSQL functions cannot {verb} type {kind}")
     if result == TRIGGER and routine.arguments:
         hint = "The arguments of the trigger can be accessed through TG_NARGS and TG_ARGV instead."
-        raise ProgrammingError("trigger functions cannot have declared arguments", sqlstate="42P13", hint=hint)
+        message, context = "trigger functions cannot have declared arguments", compilation_context(routine.name, 1)
+        raise ProgrammingError(message, sqlstate=INVALID_DEFINITION, hint=hint, context=context)
 
 
 def check_syntax(text: str) -> None:

@@ -1,7 +1,7 @@
 """Reads the DECLARE section of a block."""
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.plpgsql.nodes import Label, Scope, Variable
 from exdbsql.schema.plpgsql.source import Source
 from exdbsql.schema.syntax.reader import END
@@ -111,7 +111,7 @@ def _type(source: Source, name: str) -> SqlType:
         error.position, error.statement = start, reader.text
         raise
     if source.types.is_pseudo(declared):
-        raise source.error(f'variable "{name}" has pseudo-type {declared}', start, sqlstate.FEATURE_NOT_SUPPORTED)
+        raise NotSupportedError(f'variable "{name}" has pseudo-type {declared}')
     return declared
 
 

@@ -71,9 +71,13 @@ def parse_body(
         return _Parser(source).program()
     except Error as error:
         if error.position is None:
-            line = source.line_of(source.reader.end)
-            error.context = f'compilation of PL/pgSQL function "{heading.name}" near line {line}'
+            error.context = compilation_context(heading.name, source.line_of(source.reader.end))
         raise
+
+
+def compilation_context(name: str, line: int) -> str:
+    """The context of an error in a body that has no position."""
+    return f'compilation of PL/pgSQL function "{name}" near line {line}'
 
 
 class _Parser:
@@ -277,7 +281,7 @@ class _Parser:
             raise source.error("cannot specify REVERSE in query FOR loop", reader.tokens[after_in].start)
         if len(names) == 1 and source.scope.find(names[0]) is None:
             message = "loop variable of loop over rows must be a record variable or list of scalar variables"
-            raise source.error(message, start, sqlstate.DATATYPE_MISMATCH)
+            raise source.error(message, start)
         reader.move_to(first)
         targets = source.targets()
         reader.move_to(after_in)

@@ -177,7 +177,7 @@ class ExpressionCompiler:
     def _tested(self, expr: Expr) -> tuple[str, str]:
         """Source that evaluates an operand for the first time, and the source of its value from then on."""
         code = self.value(expr)
-        if _SIMPLE.fullmatch(code):
+        if _SIMPLE.fullmatch(code) and not (expr.nullable and code.lstrip("-").isdigit()):  # as in `_all_tested`
             return code, code
         name = self.module.temporary()
         return f"({name} := {code})", name

@@ -57,7 +57,9 @@ def record(path, dsn):
             cursor = con.execute(statement)
             lines = shown_rows(cursor) if cursor.description else []
         except psycopg.Error as error:
-            lines = shown_error(error.sqlstate, error.diag.message_primary, error.diag.message_detail, error.diag.context)
+            lines = shown_error(
+                error.sqlstate, error.diag.message_primary, error.diag.message_detail, error.diag.context
+            )
         return [*notices, *lines]
 
     notices = []
