@@ -204,7 +204,11 @@ class Builder:
 
     def store_element(self, variable: Variable, index: Code, value: Code) -> None:
         """``variable[index] := value``."""
-        self._change(variable, parts.with_element, index, value)
+        name, at, new = self.local(variable), self.kept(index.source), self.kept(value.source)
+        with self.block(f"if type({name}) is {self.constant(parts.Buffer)} and {at} and 0 < {at} <= len({name})"):
+            self.add(f"{name}[{at} - 1], {name}.array = {new}, None")
+        with self.block("else"):
+            self._change(variable, parts.with_element, Code(at), Code(new))
 
     def store_appended(self, variable: Variable, sql: Sql) -> bool:
         """Generate ``variable := variable || element`` in place. Return False for any other assignment."""
@@ -282,14 +286,13 @@ class Builder:
                 case Param():
                     return input_of(self.read(references[expr.slot]), expr.type)
                 case Call(args=(Param() as array, *rest)) if expr.name in parts.READERS and len(rest) < 2:
-                    variable = references[array.slot].variable
-                    if variable in self.facts.buffered:
+                    variable, field = references[array.slot]
+                    if field is None and _is_plain_array(variable.type):
                         args = input_of(self.held(variable), array.type), *rewrite(tuple(rest), from_locals)
-                        template, names = (
-                            "read({0}, {1})" if rest else "read({0})",
-                            (("read", parts.READERS[expr.name]),),
+                        template, read = parts.READERS[expr.name]
+                        return replace(
+                            expr, template=template, args=args, names=(("read", read), ("Buffer", parts.Buffer))
                         )
-                        return replace(expr, template=template, args=args, names=names)
             return None
 
         def generated() -> Code:

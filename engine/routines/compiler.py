@@ -161,10 +161,8 @@ class _Frame:
             self.inputs = [Variable("old", result), Variable("new", result)]
             self.initial |= {Variable(name, kind): trigger[name] for name, kind in _TRIGGER_VARIABLES.items()}
         named |= {variable.name: variable for variable in (*self.inputs, *self.initial)}
-        is_row = len(outputs) > 1
-        if len(outputs) == 1:
-            result = outputs[0].declared if routine.kind == "procedure" else result
-        elif is_row:
+        is_row = len(outputs) > 1 or (bool(outputs) and routine.kind == "procedure")
+        if is_row:
             names = (one.name or f"column{number}" for number, one in enumerate(routine.outputs, 1))
             result = record_of(zip(names, (variable.type for variable in outputs), strict=True))
         self.result = Result(result, "set" if routine.returns_set else "value", outputs, is_row)

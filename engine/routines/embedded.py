@@ -214,6 +214,8 @@ def _with_context(function: RowFunction, shown: str) -> RowFunction:
 
 def _attribute(error: Error, text: str, shown: str) -> None:
     """Make an error refer to embedded SQL. Its position must not be taken for one in the client's statement."""
+    if error.message.startswith('record "'):
+        error.position = error.statement = None
     if error.position is None:
         add_context(error, "" if error.context is None and error.message.endswith(_REFUSALS) else shown)
         return

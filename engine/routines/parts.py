@@ -58,20 +58,17 @@ def whole(held: Buffer | Array | None) -> Array | None:
 
 def element(held: Any, index: int | None) -> Any:
     """``variable[index]``."""
-    if type(held) is not Buffer:
-        return element_at(held, index)
-    return held[index - 1] if index is not None and 0 < index <= len(held) else None
+    elements = held if type(held) is Buffer or held is None else held.elements
+    if elements is None or index is None or not 0 < index <= len(elements):
+        return None
+    found = elements[index - 1]
+    return None if type(found) is Array else found
 
 
 def with_element(held: Any, index: int | None, value: Any) -> Buffer:
-    """``variable[index] := value``, in constant time from the second assignment on."""
-    if type(held) is Buffer and index is not None and 0 < index <= len(held) + 1:
-        if index > len(held):
-            held.append(value)
-        else:
-            held[index - 1] = value
-        held.array = None
-        return held
+    """``variable[index] := value``, unless generated code has replaced an element of a `Buffer` itself."""
+    if type(held) is Buffer and index == len(held) + 1:
+        return appended(held, value)
     array = assigned_element(whole(held), index, value)
     buffer = Buffer(array.elements)
     buffer.array = array
@@ -96,13 +93,16 @@ def size(held: Any) -> int:
     return len(held) if type(held) is Buffer else cardinality(held)
 
 
-READERS: Final[dict[str, Callable[..., Any]]] = {
-    "subscript": element,
-    "array_length": length,
-    "array_upper": length,
-    "cardinality": size,
+READERS: Final[dict[str, tuple[str, Callable[..., Any]]]] = {
+    "subscript": (
+        "({0}[at - 1] if (at := {1}) and type({0}) is Buffer and 0 < at <= len({0}) else read({0}, at))",
+        element,
+    ),
+    "array_length": ("(len({0}) if (at := {1}) == 1 and type({0}) is Buffer else read({0}, at))", length),
+    "array_upper": ("read({0}, {1})", length),
+    "cardinality": ("read({0})", size),
 }
-"""The functions that need not copy a `Buffer`, by the names of the calls that they replace."""
+"""By the name of a call: the template that reads an array variable without copying it, and its function ``read``."""
 
 
 def assigned(casts: Casts, txn: Transaction, variable: Variable, old: Any, value: Typed, *path: str | Bounds) -> Any:

@@ -75,9 +75,12 @@ DO $$ DECLARE r record; BEGIN
 END $$;
 --> NOTICE: (1,6) 6 2
 --> NOTICE: (3,5) 3 0
---> ERROR XX000: failed to find conversion function from unknown to text
---> SQL expression "r.f2"
---> PL/pgSQL function inline_code_block line 6 at RAISE
+--> NOTICE: 1
+--> NOTICE: (,,) <NULL>
+--> NOTICE: {"x":1,"y":"new"}
+--> ERROR 42703: record "r" has no field "missing"
+--> SQL expression "r.missing"
+--> PL/pgSQL function inline_code_block line 9 at RAISE
 DO $$ DECLARE r record; BEGIN RAISE NOTICE '% %', r, r IS NULL; RAISE NOTICE '%', r.a; END $$;
 --> NOTICE: <NULL> t
 --> ERROR 55000: record "r" is not assigned yet
@@ -116,9 +119,7 @@ DECLARE v $1%TYPE := $1; r ALIAS FOR $0; BEGIN r := v; RAISE NOTICE '% %', same.
 SELECT same(1.5, 1), same('a'::text, 2, 3);
 --> NOTICE: {1} 1
 --> NOTICE: {2,3} 2
---> ERROR 42601: syntax error at or near "%"
---> invalid type name "anyvalue%TYPE "
---> compilation of PL/pgSQL function "same" near line 2
+--> 1.5|a
 CREATE FUNCTION outs(a int, OUT b int, INOUT c text, OUT p pair) LANGUAGE plpgsql AS $$ BEGIN b := a; c := c || $2; p.x := 1; END $$;
 SELECT b, c, p::text FROM outs(1, 'c');
 --> 1|c1|(1,)
