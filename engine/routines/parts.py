@@ -1,12 +1,19 @@
 """Reads and assigns the parts of values: fields, elements, slices and the members of documents."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import takewhile
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.engine.query.library.array_blocks import assigned_block, assigned_cell
-from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice, element_at
+from exdbsql.engine.query.library.array_values import (
+    array_append,
+    array_length,
+    assigned_element,
+    assigned_slice,
+    cardinality,
+    element_at,
+)
 from exdbsql.engine.query.library.jsonb_subscripts import assigned_member
 from exdbsql.engine.routines.casts import Casts, Typed, declared_fields
 from exdbsql.engine.routines.errors import fail
@@ -51,24 +58,51 @@ def whole(held: Buffer | Array | None) -> Array | None:
 
 def element(held: Any, index: int | None) -> Any:
     """``variable[index]``."""
-    if type(held) is not Buffer:
-        return element_at(held, index)
-    return held[index - 1] if index is not None and 0 < index <= len(held) else None
+    elements = held if type(held) is Buffer or held is None else held.elements
+    if elements is None or index is None or not 0 < index <= len(elements):
+        return None
+    found = elements[index - 1]
+    return None if type(found) is Array else found
 
 
 def with_element(held: Any, index: int | None, value: Any) -> Buffer:
-    """``variable[index] := value``, in constant time from the second assignment on."""
-    if type(held) is Buffer and index is not None and 0 < index <= len(held) + 1:
-        if index > len(held):
-            held.append(value)
-        else:
-            held[index - 1] = value
-        held.array = None
-        return held
+    """``variable[index] := value``, unless generated code has replaced an element of a `Buffer` itself."""
+    if type(held) is Buffer and index == len(held) + 1:
+        return appended(held, value)
     array = assigned_element(whole(held), index, value)
     buffer = Buffer(array.elements)
     buffer.array = array
     return buffer
+
+
+def appended(held: Any, value: Any) -> Buffer:
+    """``variable := variable || value``."""
+    buffer = held if type(held) is Buffer else Buffer(array_append(held, None).elements[:-1])
+    buffer.append(value)
+    buffer.array = None
+    return buffer
+
+
+def length(held: Any, dimension: int) -> int | None:
+    """``array_length(variable, dimension)``. A `Buffer` is never empty."""
+    return array_length(held, dimension) if type(held) is not Buffer else len(held) if dimension == 1 else None
+
+
+def size(held: Any) -> int:
+    """``cardinality(variable)``."""
+    return len(held) if type(held) is Buffer else cardinality(held)
+
+
+READERS: Final[dict[str, tuple[str, Callable[..., Any]]]] = {
+    "subscript": (
+        "({0}[at - 1] if (at := {1}) and type({0}) is Buffer and 0 < at <= len({0}) else read({0}, at))",
+        element,
+    ),
+    "array_length": ("(len({0}) if (at := {1}) == 1 and type({0}) is Buffer else read({0}, at))", length),
+    "array_upper": ("read({0}, {1})", length),
+    "cardinality": ("read({0})", size),
+}
+"""By the name of a call: the template that reads an array variable without copying it, and its function ``read``."""
 
 
 def assigned(casts: Casts, txn: Transaction, variable: Variable, old: Any, value: Typed, *path: str | Bounds) -> Any:
