@@ -10,7 +10,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
-from exdbsql.engine.query.ir.plan import CteScan, Plan, Scan, walk
+from exdbsql.engine.query.ir.plan import CteScan, Plan, Scan, Values, walk
 from exdbsql.engine.query.ir.statements import (
     BoundStatement,
     Change,
@@ -23,6 +23,7 @@ from exdbsql.engine.query.ir.statements import (
     as_tuple,
     events_of,
 )
+from exdbsql.engine.query.ir.volatility import called_routines
 from exdbsql.engine.txn.triggers.parts import open_statement
 from exdbsql.engine.txn.triggers.relations import RelationTriggers
 from exdbsql.engine.txn.triggers.statement import Target
@@ -40,6 +41,9 @@ class TriggeredChangeCompiler(ChangeCompiler):
         """Add the statement's lines and return the source of its result."""
         self._bound, module, frame = bound, self.module, self.frame
         self._targets = {id(change): module.bind("target", self._target(change)) for change in bound.changes}
+        for change in bound.changes:
+            if isinstance(change, Insert) and _calls_volatile(change.source):
+                module.pipelined.stream(change.source)
         if _reads_after_writes(bound):
             use_statement_reads(module, bound)
         if module.reader != "txn":
@@ -104,15 +108,28 @@ class TriggeredChangeCompiler(ChangeCompiler):
         return name
 
     def _insert_rows(self, change: Insert, target: str) -> str:
-        rows = self.frame.assign("new_rows", self.rows.rows(change.source, self.frame))
-        arguments = f"{target}, {rows}, {self._accept(change.row)}"
+        is_lazy = _calls_volatile(change.source)
+        rows = self.frame.assign(
+            "new_rows", (self._on_demand if is_lazy else self.rows.rows)(change.source, self.frame)
+        )
+        accept = self._accept(change.row)
         if change.conflict is None or change.row.is_view:
-            done = self.frame.assign("written", f"{self.statement}.insert({arguments})")
+            call = f"{self.statement}.insert({target}, {'[row]' if is_lazy else rows}, {accept})"
+            done = self.frame.assign("written", f"[{call}[0] for row in {rows}]" if is_lazy else call)
         else:
-            call = f"{self.statement}.upsert({arguments}, {self._conflict_functions(change.row, change.conflict)})"
+            call = f"{self.statement}.upsert({target}, {rows}, {accept}, {self._conflict_functions(change.row, change.conflict)})"
             marks = change.returning is not None and change.returning.marks_updates
             done = self.frame.assign("written", f"[{'(*row, int(key))' if marks else 'row'} for row, key in {call}]")
         return self._returned(change, done, f"for row in {done}", {})
+
+    def _on_demand(self, source: Plan, frame: Frame) -> str:
+        """Source of an iterator that computes a row only after the previous one is written."""
+        if isinstance(source, Values):
+            rows = frame.assign(
+                "values", f"[{', '.join(f'lambda: {self.rows.tuple_of(row, frame)}' for row in source.rows)}]"
+            )
+            return f"(row() for row in {rows})"
+        return self.rows.iterators.iterator(source, frame)
 
     def _conflict_functions(self, row: CheckedRow, conflict: OnConflict) -> str:
         """The last two arguments of `TriggeredStatement.upsert`."""
@@ -136,11 +153,17 @@ class TriggeredChangeCompiler(ChangeCompiler):
         others = self._others(change.row, change.returning)
         key = self.rows.tuple_of(change.key, frame) if is_view else self._key(change.key)
         new = self.rows.tuple_of(change.new_row, frame) if isinstance(change, Update) else "None"
-        items = f"[({', '.join([key, new, *others.values()])}) {self.rows.streams.joined(clauses)}]"
-        items = frame.assign("items", items)
+        found = f"({', '.join([key, new, *others.values()])}) {self.rows.streams.joined(clauses)}"
+        is_lazy = isinstance(change, Update) and _calls_volatile(change.new_row)
+        items = frame.assign("items", f"({found})" if is_lazy else f"[{found}]")
         if change.may_repeat and not is_view:
-            frame.add(f"{items} = [item for _, item in first_of_each([(item[0], item) for item in {items}])]")
-        if isinstance(change, Update):
+            frame.add(f"{items} = first_items({items})" if is_lazy else f"{items} = list(first_items({items}))")
+        if is_lazy:
+            call = f"{self.statement}.update({target}, [item], {self._accept(change.row)})[0]"
+            frame.add(f"{items} = [({call}, item) for item in {items}]")
+            done = frame.assign("written", f"[row for row, _ in {items}]")
+            frame.add(f"{items} = [item for _, item in {items}]")
+        elif isinstance(change, Update):
             done = frame.assign("written", f"{self.statement}.update({target}, {items}, {self._accept(change.row)})")
         else:
             done = frame.assign("deleted", f"{self.statement}.delete({target}, {items})")
@@ -154,6 +177,11 @@ class TriggeredChangeCompiler(ChangeCompiler):
         return frame.assign(
             "result", f"[{self.rows.tuple_of(change.returning.exprs, frame)} {loop} if row is not None]"
         )
+
+
+def _calls_volatile(value: object) -> bool:
+    """Whether a routine computes new values that may depend on the rows written so far."""
+    return any(routine.volatility == "volatile" for routine in called_routines(value))
 
 
 def _reads_after_writes(bound: BoundStatement) -> bool:

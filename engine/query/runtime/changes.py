@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.table import TableStore
@@ -18,6 +18,15 @@ def first_of_each(pairs: Iterable[tuple[Any, Any]]) -> list[tuple[Any, Any]]:
     for key, row in pairs:
         seen.setdefault(key, row)
     return list(seen.items())
+
+
+def first_items(items: Iterable[tuple[Any, ...]]) -> Iterator[tuple[Any, ...]]:
+    """The first of the items that begin with the same key, on demand."""
+    seen = set()
+    for item in items:
+        if item[0] not in seen:
+            seen.add(item[0])
+            yield item
 
 
 def merge_actions(actions: Iterable[tuple[str, Any, Any] | None]) -> list[tuple[str, Any, Any]]:
@@ -144,6 +153,7 @@ NAMES: Final[dict[str, object]] = {
         lock_conflicting,
         locked_conflict,
         first_of_each,
+        first_items,
         insert_or_skip,
         insert_or_update,
         merge_actions,
