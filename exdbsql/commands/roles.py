@@ -41,7 +41,8 @@ def access_text(text: str, first: Token) -> AccessText | None:
     """The statement that begins with `first`, if it is about roles, owners or privileges."""
     if not first.is_word("create", "alter", "drop", "grant", "revoke", "reassign"):
         return None
-    return AccessText(text) if is_access_statement(TokenReader(text, list(islice(scan(text), LOOKAHEAD)))) else None
+    tokens = list(islice(scan(text), None if first.is_word("alter") else LOOKAHEAD))  # OWNER TO follows a signature
+    return AccessText(text) if is_access_statement(TokenReader(text, tokens)) else None
 
 
 def hide_passwords(error: Error) -> None:

@@ -254,7 +254,8 @@ class Names:
             if found[1] is not None:
                 return quote_text(self.shown(found[1].replace("''", "'").replace('""', '"')))
             stored = found[2].replace('""', '"')
-            if stored in known.routines and text.startswith("(", found.end()) and not self.is_relation(stored):
+            is_routine = text.startswith("(", found.end()) and not self.is_relation(stored)
+            if stored in known.routines and (is_routine or text.endswith("FUNC = ", 0, found.start())):
                 return self.shown_routine(stored, qualified=True)
             is_member = stored not in known.types and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
             return quote_name(bare_name(stored)) if is_member else self.shown(stored)

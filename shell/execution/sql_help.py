@@ -144,6 +144,14 @@ ALTER TYPE name RENAME TO name""",
     ),
     "ALTER PROCEDURE": ("change a procedure", f"ALTER PROCEDURE {_ROUTINE_CHANGES}"),
     "DROP PROCEDURE": ("remove procedures", "DROP PROCEDURE [IF EXISTS] name [(type, ...)], ... [CASCADE]"),
+    "CALL": ("run a procedure", "CALL name ([[name =>] value, ...])"),
+    "DO": (
+        "run a block of PL/pgSQL",
+        """DO $$
+    [DECLARE name type [:= expression]; ...]
+    BEGIN statement; ... [EXCEPTION WHEN condition THEN statement; ...] END
+$$""",
+    ),
     "CREATE AGGREGATE": (
         "create an aggregate from functions",
         """CREATE [OR REPLACE] AGGREGATE name ({type, ... | *})

@@ -16,7 +16,7 @@ CREATE TABLE item (
 CREATE INDEX item_slug ON item (slug(title, glue => '_'));
 CREATE INDEX item_twice ON item (app.twice(id)) WHERE app.twice(edits) > 2;
 CREATE TABLE app.log (item integer REFERENCES item ON DELETE CASCADE DEFERRABLE, note text);
-CREATE VIEW titles AS SELECT item.id, slug(item.title) AS slug FROM item;
+CREATE VIEW titles AS SELECT item.id, app.twice(item.doubled) AS fourfold FROM item;
 CREATE FUNCTION "Odd (Name)"(
     "select" mood, INOUT b positive DEFAULT 1, c date DEFAULT NULL, OUT "Out" pair[], VARIADIC rest numeric[] DEFAULT '{}'
 ) LANGUAGE plpgsql STABLE SECURITY DEFINER SET search_path = app, "$user", pg_temp SET TimeZone = 'UTC' AS $body$

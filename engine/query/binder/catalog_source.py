@@ -113,7 +113,7 @@ class BoundSource(CatalogSource):
         binder, (node,) = self._parsed(routine.body, Table(-1, bare_name(routine.name), TableKind.LOCAL, columns))
         for slot, t in zip(binder.context.slots, types, strict=False):
             slot.type = t
-        return f"RETURN {shown_text(deparse(binder, node, routine.body, pretty=False), self.names)}"
+        return f"RETURN {shown_text(deparse(binder, node, routine.body, pretty=False), self.names, query=True)}"
 
     def expression_type(self, text: str, table: Table) -> SqlType:
         binder, nodes = bind_stored(self._parsed, text, table)

@@ -4,7 +4,7 @@ An expression with a construct that is not handled here keeps its stored spellin
 """
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.binder import implicit_casts
@@ -19,7 +19,6 @@ from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import resolved_calls
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.catalog_types import CatalogType
@@ -55,21 +54,10 @@ class _Printed(NamedTuple):
 def deparse(binder: ExpressionBinder, node: syntax.Expression, text: str, *, pretty: bool) -> str:
     """The expression `node`, parsed from `text`. Names of objects remain stored names."""
     try:
-        calls = routines_called(lambda: binder.bind(node))  # pg_get_expr accepts any text.
-        return _Printer(binder, pretty, calls).print(node).text
+        binder.bind(node)  # pg_get_expr accepts any text.
+        return _Printer(binder, pretty).print(node).text
     except DatabaseError:
         return text if pretty or not isinstance(node, _PARENTHESIZED) else f"({text})"
-
-
-def routines_called(bind: Callable[[], object]) -> dict[int, Routine]:
-    """The user-defined routines that a binding resolves, by the offsets of their calls."""
-    calls: dict[int, Routine] = {}
-    token = resolved_calls.set(calls)
-    try:
-        bind()
-    finally:
-        resolved_calls.reset(token)
-    return calls
 
 
 def _unprintable() -> NotSupportedError:
@@ -91,8 +79,7 @@ def _constant(text: str, target: SqlType) -> str:
 
 
 class _Printer:
-    def __init__(self, binder: ExpressionBinder, pretty: bool, calls: dict[int, Routine]) -> None:
-        self._calls = calls
+    def __init__(self, binder: ExpressionBinder, pretty: bool) -> None:
         self._binder = binder
         self._pretty = pretty
         self._indent = ""
@@ -131,10 +118,16 @@ class _Printer:
                 return self._array(node, self._type(node) or array_of(TEXT))
             case syntax.Subscript():
                 return self._subscript(node)
+            case syntax.Field(name=str(name)):
+                inner, is_bare = (
+                    self.print(node.operand).text,
+                    isinstance(node.operand, syntax.Field | syntax.Subscript),
+                )
+                return _Printed(f"{inner if is_bare else f'({inner})'}.{quote_name(name)}")
             case syntax.Case():
                 return self._case(node)
-            case syntax.Call() if node.start in self._calls:
-                return self._routine_call(node, self._calls[node.start])
+            case syntax.Call() if node in self._binder.context.called:
+                return self._routine_call(node, self._binder.context.called[node])
             case syntax.Call():
                 return self._call(node)
             case syntax.Collate():

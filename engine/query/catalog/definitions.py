@@ -10,6 +10,7 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.printer import timing_sql, unique_key_sql
+from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.table import (
     Check,
     Column,
@@ -21,7 +22,9 @@ from exdbsql.schema.model.table import (
     TableKind,
     UniqueKey,
 )
+from exdbsql.schema.syntax.nodes import Call
 
+_CALL = re.compile(r'(?:\w+|"[^"]*"|\.)++\(.*\)')
 Constraint = UniqueKey | Check | ForeignKey
 
 
@@ -49,12 +52,20 @@ def column_expression(column: Column) -> str | None:
     return f"{text}::{column.type if column.type.fields else column.type.unconstrained}" if is_string else text
 
 
+def called_name(expression: str) -> str | None:
+    """The own name of the function whose call is the whole of a stored expression."""
+    if (name := called_function(expression)) is not None:
+        return name
+    ((_, tree),) = trees(expression)
+    return bare_name(tree.name) if isinstance(tree, Call) and not tree.is_sql_form else None
+
+
 def index_part_sql(source: CatalogSource, index: IndexDef, part: IndexColumn, pretty: bool) -> str:
     """A key column or expression, without its direction."""
     if part.expression is None:
         return quote_name(part.name)
     text = source.expression_sql(part.expression, source.tables[index.table], pretty)
-    return text if called_function(part.expression) and re.fullmatch(r"\w+\(.*\)", text) else f"({text})"
+    return text if called_name(part.expression) and _CALL.fullmatch(text) else f"({text})"
 
 
 def _operator_class_sql(table: Table, part: IndexColumn) -> str:

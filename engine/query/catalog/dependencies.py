@@ -1,14 +1,22 @@
 """Builds ``pg_depend``, from which pg_dump derives the order of a dump."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import chain
 from typing import Final
 
 from exdbsql.engine.query.catalog import oids
-from exdbsql.engine.query.catalog.definitions import constraints
+from exdbsql.engine.query.catalog.definitions import constraints, domain_constraints
+from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.relations import defaults
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
+from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
+from exdbsql.schema.changes.routine_uses import called
 from exdbsql.schema.model.expressions import referenced_sequences
 from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.references import code_references
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.table import ForeignKey, UniqueKey
 
 _Address = tuple[int, int, int]
@@ -24,13 +32,20 @@ def _relation(name: str, column: int = 0) -> _Address:
     return _address("pg_class", oids.class_oid(name), column)
 
 
+def _types(dependent: _Address, *used: int) -> _Edges:
+    return ((dependent, _address("pg_type", oid), "n") for oid in dict.fromkeys(used) if oid >= oids.FIRST_USER_OID)
+
+
+def _calls(dependent: _Address, routines: Iterable[Routine]) -> _Edges:
+    return ((dependent, _address("pg_proc", oid), "n") for oid in sorted(set(map(oids.routine_oid, routines))))
+
+
 def _of_relations(source: CatalogSource) -> _Edges:
     for name in (*source.tables, *source.views, *source.sequences):
         yield _relation(name), _address("pg_namespace", source.namespace(name)), "n"
-    for name in (*source.tables, *source.views):
+    for name in (*source.tables, *source.views, *source.composites):
         for number, column in enumerate(source.columns(name), 1):
-            if (oid := oids.type_oid(column.domain or column.type)) >= oids.FIRST_USER_OID:
-                yield _relation(name, number), _address("pg_type", oid), "n"
+            yield from _types(_relation(name, number), oids.type_oid(column.domain or column.type))
     for name, index in source.indexes.items():
         if name in source.dictionary.indexes:
             yield _relation(name), _relation(index.table), "a"
@@ -47,8 +62,14 @@ def _of_types(source: CatalogSource) -> _Edges:
         own, array = (_address("pg_type", oid) for oid in oids.user_type_oids(name))
         yield own, _address("pg_namespace", source.namespace(name)), "n"
         yield array, own, "i"
-        if name in source.domains and (base := oids.type_oid(source.domains[name].base)) >= oids.FIRST_USER_OID:
-            yield own, _address("pg_type", base), "n"
+        if name in source.composites:
+            yield _relation(name), own, "i"
+        if (domain := source.domains.get(name)) is not None:
+            yield from _types(own, oids.type_oid(domain.base))
+    for name in (*source.tables, *source.views):
+        own, array = (_address("pg_type", oid) for oid in oids.row_type_oids(name))
+        yield own, _relation(name), "i"
+        yield array, own, "i"
 
 
 def _of_defaults(source: CatalogSource) -> _Edges:
@@ -59,6 +80,8 @@ def _of_defaults(source: CatalogSource) -> _Edges:
 
 
 def _of_constraints(source: CatalogSource) -> _Edges:
+    for oid, domain, _ in domain_constraints(source):
+        yield _address("pg_constraint", oid), _address("pg_type", oids.oid_of("type", domain.name)), "a"
     for oid, table, constraint in constraints(source):
         own = _address("pg_constraint", oid)
         yield own, _relation(table.name), "a"
@@ -82,9 +105,81 @@ def _of_queries(source: CatalogSource) -> _Edges:
                 yield rule, _address("pg_constraint", oids.constraint_oid(read, table.primary_key.name)), "n"
 
 
+def _of_routines(source: CatalogSource) -> _Edges:
+    procedures = Procedures(source)
+    for one in procedures.own:
+        own, routine = _address("pg_proc", one.oid), one.routine
+        yield own, _address("pg_namespace", source.namespace(routine.name)), "n"
+        if one.language == "plpgsql":
+            yield own, _address("pg_language", oids.LANGUAGES[one.language][0]), "n"
+        types = [routine.result, *(argument.type for argument in routine.arguments)]
+        if routine.aggregation is not None:
+            types.append(routine.aggregation.state_type)
+            yield from _calls(own, (f.routine for f in procedures.support_functions(one) if f and f.key))
+        yield from _types(own, *(procedures.type_oid(one, text) for text in types))
+
+
+def _of_triggers(source: CatalogSource) -> _Edges:
+    for oid, trigger, function, constraint, key, _ in all_triggers(source, Procedures(source)):
+        own = _address("pg_trigger", oid)
+        if key is not None:
+            yield own, _address("pg_constraint", constraint), "i"
+            continue
+        yield own, _relation(trigger.relation), "a"
+        yield from ((own, _relation(trigger.relation, number), "n") for number in column_numbers(source, trigger))
+        yield from _calls(own, [function.routine] if function.key else [])
+        if constraint:
+            yield _address("pg_constraint", constraint), own, "i"
+            yield _address("pg_constraint", constraint), _relation(trigger.relation), "a"
+
+
+def _of_texts(source: CatalogSource) -> _Edges:
+    """The routines that stored texts call, and the relations and types that routines and triggers name."""
+    known = source.dictionary
+    stored_names = Names(known, STORED_PATH)
+    for part in ("tables", "views", "indexes", "types", "routines", "triggers") if known.routines else ():
+        for name, value in sorted(getattr(known, part).items()):
+            for text in texts_of(part, value) if source.names.in_database(name) else ():
+                own = _holder(text)
+                yield from _calls(own, chain(*called(known, text, known.routines).values()))
+                for reference in code_references(text.text) if part in ("routines", "triggers") else ():
+                    if (stored := reference.stored(stored_names)) in known.types:
+                        yield from _types(own, oids.type_oid(known.types[stored]))
+                    elif stored_names.is_relation(stored):
+                        yield own, _relation(stored), "n"
+
+
+def _holder(text: StoredText) -> _Address:
+    """The catalog row that holds a text."""
+    _, place, owner, member = text
+    match place:
+        case "default" | "generated":
+            return _address("pg_attrdef", oids.oid_of("default", f"{owner.name}.{member}"))
+        case "check" | "domain check":
+            return _address("pg_constraint", oids.constraint_oid(owner.name, member))
+        case "query":
+            return _address("pg_rewrite", oids.oid_of("rule", owner.name))
+        case "index":
+            return _relation(owner.name)
+        case "domain default":
+            return _address("pg_type", oids.type_oid(owner))
+        case "condition":
+            return _address("pg_trigger", oids.trigger_oid(owner.relation, owner.name))
+    return _address("pg_proc", oids.routine_oid(owner))
+
+
 def _dependencies(source: CatalogSource) -> Rows:
-    for edges in (_of_relations, _of_types, _of_defaults, _of_constraints, _of_queries):
-        for dependent, referenced, kind in edges(source):
+    for edges in (
+        _of_relations,
+        _of_types,
+        _of_defaults,
+        _of_constraints,
+        _of_queries,
+        _of_routines,
+        _of_triggers,
+        _of_texts,
+    ):
+        for dependent, referenced, kind in dict.fromkeys(edges(source)):
             yield *dependent, *referenced, kind
 
 

@@ -78,8 +78,9 @@ class Lookups:
         return None
 
     def _routine_oid(self, text: str, has_arguments: bool) -> int:
-        written, opening, arguments = text.strip().partition("(")
-        if has_arguments and not (opening and arguments.endswith(")")):
+        written = re.split(r'\((?=(?:[^"]*"[^"]*")*[^"]*$)', text, maxsplit=1)[0]  # A quoted name may contain "(".
+        arguments = text[len(written) + 1 :].strip()
+        if has_arguments and not arguments.endswith(")"):
             message = f'expected an argument list in "{text}"'
             raise DataError(message, sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
         parts = split_identifiers(written if has_arguments else text)

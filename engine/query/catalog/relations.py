@@ -4,13 +4,13 @@ from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, roles
-from exdbsql.engine.query.catalog.definitions import column_expression, constraints, domain_constraints
+from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
 from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
 from exdbsql.engine.query.catalog.types import operator_class, type_rows
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.expressions import called_function, referenced_columns
+from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, Column, Identity, IndexDef, Table, UniqueKey
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
@@ -70,7 +70,7 @@ def _index_columns(source: CatalogSource, index: IndexDef) -> list[Column]:
     keys = [
         plain[part.name]
         if part.expression is None
-        else Column(called_function(part.expression) or "expr", source.expression_type(part.expression, table))
+        else Column(called_name(part.expression) or "expr", source.expression_type(part.expression, table))
         for part in index.columns
     ]
     return keys + [plain[name] for name in index.include]

@@ -122,7 +122,8 @@ def _defaults(source: CatalogSource) -> Rows:
     for key, grants in sorted(source.access.defaults.items()):
         if key.schema and not source.names.in_database(key.schema):
             continue
-        scope = source.access.roles[key.role].id, oids.namespace_oid(bare_name(key.schema)) if key.schema else 0
+        schema = bare_name(key.schema)
+        scope = source.access.roles[key.role].id, oids.namespace_oid(schema) if schema else 0
         yield oids.oid_of("default_acl", ".".join(key)), *scope, _DEFAULT_KINDS[key.kind], _items(grants)
 
 

@@ -74,7 +74,7 @@ def test_help_on_sql(bench):
 
 def test_the_help_on_sql_knows_every_statement():
     """Whatever may begin a statement begins a line of the help, apart from what is refused by name."""
-    refused = {"call", "do", "refresh"}
+    refused = {"refresh"}
     begins = {
         word.removeprefix("or  ").partition(" ")[0].lower()
         for _, syntax in STATEMENTS.values()

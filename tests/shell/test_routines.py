@@ -1,0 +1,65 @@
+"""Routines and triggers in scripts, and the commands that describe them."""
+
+import pytest
+from click.testing import CliRunner
+
+from exdbsql.shell.cli import main
+
+SCHEMA = r"""
+\set n 7
+CREATE SCHEMA app;
+CREATE FUNCTION app.hidden() RETURNS integer LANGUAGE sql RETURN 1;
+CREATE FUNCTION part(a integer[], n integer DEFAULT 2) RETURNS integer[] LANGUAGE sql
+BEGIN ATOMIC
+    SELECT CASE WHEN $2 > 0 THEN 1 END;
+    SELECT a[1 :n];
+END;
+CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $b$
+BEGIN
+    RAISE NOTICE ':n;
+\q';
+    RAISE 'no';
+END $b$;
+CREATE TABLE t (a integer);
+CREATE TRIGGER first BEFORE INSERT ON t EXECUTE FUNCTION fail();
+CREATE TRIGGER second AFTER DELETE ON t EXECUTE FUNCTION fail();
+ALTER TABLE t DISABLE TRIGGER second;
+"""
+
+
+def run(script):
+    return CliRunner().invoke(main, ["shell", "-At"], input=SCHEMA + script)
+
+
+@pytest.mark.parametrize(
+    ("script", "output"),
+    [
+        ("SELECT part('{1,2,3}')::text;", "{1,2}\n"),
+        ("\\df", "public|fail|trigger||func\npublic|part|integer[]|a integer[], n integer DEFAULT 2|func\n"),
+        ("\\df+ app.*", "app|hidden|integer||func|volatile|exdb|invoker||sql|RETURN 1|\n"),
+        (
+            "\\sf+ app.hidden()",
+            (
+                "        CREATE OR REPLACE FUNCTION app.hidden()\n         RETURNS integer\n         LANGUAGE sql\n"
+                "1       RETURN 1\n"
+            ),
+        ),
+        (
+            "\\d t",
+            (
+                'Table "t" (replicated)\na|integer||\n'
+                "Triggers:\n    first BEFORE INSERT ON t FOR EACH STATEMENT EXECUTE FUNCTION fail()\n"
+                "Disabled triggers:\n    second AFTER DELETE ON t FOR EACH STATEMENT EXECUTE FUNCTION fail()\n\n"
+            ),
+        ),
+    ],
+)
+def test_output(script, output):
+    done = run(script)
+    assert (done.stdout, done.stderr) == (output, "")
+
+
+def test_an_error_follows_its_notices_and_has_a_context():
+    assert run("INSERT INTO t VALUES (1);").stderr == (
+        "NOTICE: :n;\n\\q\nERROR P0001: no\nCONTEXT: PL/pgSQL function fail() line 5 at RAISE\n"
+    )
