@@ -199,6 +199,13 @@ class LockTable:
             self.acquire(request)
         return True
 
+    def is_free(self, owner: Owner, space: Space, key: Hashable) -> bool:
+        """Whether no other owner holds a key in any mode, and nobody waits in its space."""
+        for hold, keys in self._held.get(space, {}).items():
+            if hold[0] != owner and (key in keys or ALL in keys):
+                return False
+        return not self._waiting or all(request.space != space for request in self._waiting.values())
+
     def _is_busy(self, request: LockRequest) -> bool:
         """Whether a blocked request is refused. One that must not wait still awaits the reports of the nodes."""
         if request.waits:

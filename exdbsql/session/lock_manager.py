@@ -33,7 +33,7 @@ class LocalLocks:
     """A thread-safe lock table. It has no timer; waiting sessions and guarded commits advance its clock.
 
     Attributes:
-        thin: the holder of each key that only one transaction has locked, in the spaces that the table does not know.
+        thin: the holder of each key that only one transaction has locked, if the table knows no other interest in it.
             Such a lock costs this one entry. A request to the table first moves them all into it.
         spaces: the spaces that the table knows.
     """
@@ -44,6 +44,7 @@ class LocalLocks:
         self._has_strong_locks = False
         self.mutex = new_lock()
         self.guarded, self.spaces = self._table.guarded, self._table.spaces
+        self.is_free = self._table.is_free
         self.thin: dict[tuple[Space, Hashable], ThinLocks] = {}
 
     def inflate(self, *more: ThinLocks) -> None:

@@ -134,7 +134,9 @@ class LockOwner:
             need = None
             try:
                 for need in needs:
-                    if (local.spaces and need[0][0] in local.spaces) or local.thin.setdefault(need[0], own) is not own:
+                    if local.spaces and need[0][0] in local.spaces and not local.is_free(self.owner, *need[0]):
+                        return False
+                    if local.thin.setdefault(need[0], own) is not own:
                         return False
                     own.needs.append(need)
             except BaseException:  # a cancelled routine must not leave a lock behind

@@ -280,6 +280,8 @@ class SessionLocks(LockOwner):
         One with routines learns its needs step by step. To make progress, it keeps them unless it must wait now.
         """
         wanted, earlier, attempt = self._wanted(needs.keys), needs.earlier, needs.attempt
+        if earlier is None and (self.in_routine or needs.has_routines) and self._take_few(wanted):
+            return
         if earlier is not None:
             if not needs.has_routines:
                 self._unlock_rows(earlier, needs.keys)
@@ -288,6 +290,13 @@ class SessionLocks(LockOwner):
             if not needs.has_claims and (attempt <= PATIENT_ATTEMPTS or _size(needs) <= FEW_KEYS):
                 self._unlock_rows(earlier, {})
         self.acquire_all(wanted)
+
+    def _take_few(self, wanted: list[Wanted]) -> bool:
+        """Try thin locks. They are not worth it for a single statement, but a routine runs many."""
+        if not self.manager.is_standalone or any(len(keys) > FEW_KEYS for _, keys, _, _ in wanted):
+            return False
+        self.active = True
+        return self.take([((space, key), mode) for space, keys, mode, _ in wanted for key in keys])
 
     def _unlock_rows(self, position: int, kept: Needs) -> None:
         def choose(request: LockRequest) -> set[Hashable]:
