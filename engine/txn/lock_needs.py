@@ -103,6 +103,16 @@ class LockNeeds:
         """Drop the locks that have been taken and verified."""
         self.keys, self._removed = {}, []
 
+    @property
+    def has_only_keys(self) -> bool:
+        """Whether `keys` says all that must not change, and the statement has not asked for locks explicitly."""
+        return not (self._removed or self._missing or self.selected)
+
+    def add_all(self, other: "LockNeeds") -> None:
+        """Add the `keys` of another statement."""
+        for group, keys in other.keys.items():
+            self.keys.setdefault(group, {}).update(keys)
+
     def add_short(self, needs: Iterable[Need]) -> None:
         """Add the locks of a short form."""
         for (space, key), mode in needs:
@@ -207,10 +217,10 @@ class LockNeeds:
                 self.add(reference.parent, (), PROBE)  # the grant brings this node up to date
                 self._missing = reference, value
 
-    def conflict(self) -> Error | None:
+    def conflict(self, since: int | None = None) -> Error | None:
         """The error for a change since the snapshot that the locks would have prevented, or None."""
         transaction = self._transaction
-        database, snapshot = transaction._database, transaction.snapshot
+        database, snapshot = transaction._database, transaction.snapshot if since is None else since
         for ((kind, table_id), mode), keys in self.keys.items():
             store = database.tables_by_id.get(table_id)
             if store is not None and store.changed_at > snapshot:

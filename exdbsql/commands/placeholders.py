@@ -1,6 +1,6 @@
 """Finds and replaces the numbered placeholders of a statement's text."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 from exdbsql.schema.base.statements import defines_routine
@@ -33,6 +33,23 @@ def replace_placeholders(text: str, replacements: Mapping[int, str]) -> tuple[st
             done, growth = token.end, growth + len(new) - len(token.value)
             shifts.append((done + growth, len(token.value) - len(new)))
     return "".join(parts) + text[done:], shifts
+
+
+def without_arguments(text: str, numbers: Collection[int]) -> str:
+    """Blank the placeholders with these numbers, counted from 0, that are whole arguments. JDBC sends OUT parameters so."""
+    tokens, characters = list(scan(text)), list(text)
+    at = 1
+    while at < len(tokens) - 1:
+        before, token, after = tokens[at - 1 : at + 2]
+        if placeholder_number(token) - 1 in numbers and before.is_symbol("(", ",") and after.is_symbol(")", ","):
+            first, last = at - before.is_symbol(","), at + (before.is_symbol("(") and after.is_symbol(","))
+            start, end = tokens[first].start, tokens[last].end
+            characters[start:end] = " " * (end - start)
+            del tokens[first : last + 1]
+            at = first
+        else:
+            at += 1
+    return "".join(characters)
 
 
 def _single_token_columns(tokens: Sequence[Token]) -> Iterator[int]:

@@ -26,7 +26,7 @@ from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, LockRequest, is_gu
 from exdbsql.cluster.threads import fibers
 from exdbsql.commands.setting_definitions import milliseconds
 from exdbsql.commands.settings import Settings
-from exdbsql.commands.statement_cache import DefinitionsChanged
+from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.table import TableStore
@@ -43,6 +43,7 @@ from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, P
 from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
+from exdbsql.session.lock_batch import LockBatch, run_batched
 from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.lock_owner import LockOwner, Wanted
 from exdbsql.session.notifications import SessionNotifications
@@ -77,6 +78,7 @@ class SessionLocks(LockOwner):
         losses: the recent conflicts, or None.
         selected: the rows that the running statement has selected for locking.
         ordered: the source of sequence values if `sequence_allocation` is ``ordered`` in a cluster, else None.
+        batch: the postponed locks of the running statement's routines, or None.
         effects: functions that undo what the running statement has done outside its transaction, if it runs again.
     """
 
@@ -84,6 +86,7 @@ class SessionLocks(LockOwner):
         "_attempt_from",
         "_has_lost",
         "_shared",
+        "batch",
         "checks_commit",
         "effects",
         "guarded",
@@ -98,6 +101,7 @@ class SessionLocks(LockOwner):
     ) -> None:
         super().__init__(manager, running, lambda one: engine.dictionary.sequence_by_id(one) is not None)
         self.notifications = notifications
+        self.batch: LockBatch | None = None
         self.effects: list[Callable[[], object]] = []
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self._counted: weakref.ref[ConflictError] | None = None
@@ -130,6 +134,10 @@ class SessionLocks(LockOwner):
 
     def lock(self, transaction: Transaction, needs: list[Need], children: tuple[TableStore, ...]) -> bool:
         """Take the locks of a short form. Return whether its rows, and the referencing tables, are unchanged."""
+        batch = self.batch
+        if batch is not None and not children and transaction.snapshot == self._engine.head[0] and batch.accepts():
+            batch.needs.add_short(needs)
+            return True
         position = self.position - sum(any(need is one for one in needs) for need in self._thin.needs[-len(needs) :])
         locks = LockNeeds(transaction)
         locks.add_short(needs)
@@ -140,6 +148,17 @@ class SessionLocks(LockOwner):
             return True
         self._attempt_from = position
         return False
+
+    def run_planned(
+        self, planned: PlannedStatement, transaction: Transaction, call: Callable[..., Any], values: Any, alone: bool
+    ) -> Any:
+        """`run` for a client's statement. CALL and DO have no rows of their own to lock."""
+        if not planned.statement.calls_routines:
+            return self.run(transaction, call, values, alone)
+        work = (lambda transaction, values: self.run(transaction, call, values, alone)) if planned.locks_rows else call
+        if self.manager.is_standalone or self.in_routine:
+            return work(transaction, values)
+        return run_batched(self, work, transaction, values)
 
     def run(self, transaction: Transaction, call: Callable[[Transaction, Any], Any], values: Any, alone: bool) -> Any:
         """Run a writing statement with waiting locks. `alone` means that it is an autocommit transaction.
@@ -249,13 +268,14 @@ class SessionLocks(LockOwner):
 
     def lock_so_far(self, transaction: Transaction, needs: LockNeeds) -> None:
         """Take the locks that a running statement needs by now. Raises `Rerun` if its rows have changed."""
-        self._add_written(transaction, needs)
-        needs.length = transaction.undo_length
+        if needs.length != transaction.undo_length:
+            self._add_written(transaction, needs)
+            needs.length = transaction.undo_length
         if needs.keys:
             self._lock_needs(needs)
-        if (stale := needs.conflict()) is not None:
-            raise Rerun(stale, needs)
-        needs.forget()
+            if (stale := needs.conflict()) is not None:
+                raise Rerun(stale, needs)
+            needs.forget()
         needs.earlier = None  # the locks that follow are those of routines
 
     def undo_effects(self, length: int) -> None:
@@ -282,6 +302,10 @@ class SessionLocks(LockOwner):
         wanted, earlier, attempt = self._wanted(needs.keys), needs.earlier, needs.attempt
         if earlier is None and (self.in_routine or needs.has_routines) and self._take_few(wanted):
             return
+        batch = self.batch if self.in_routine and earlier is None and needs.has_only_keys else None
+        if batch is not None and wanted and batch.accepts():
+            batch.needs.add_all(needs)
+            return
         if earlier is not None:
             if not needs.has_routines:
                 self._unlock_rows(earlier, needs.keys)
@@ -290,6 +314,10 @@ class SessionLocks(LockOwner):
             if not needs.has_claims and (attempt <= PATIENT_ATTEMPTS or _size(needs) <= FEW_KEYS):
                 self._unlock_rows(earlier, {})
         self.acquire_all(wanted)
+
+    def take_if_free(self, needs: LockNeeds) -> bool:
+        """Take locks without waiting. Some may stay locked after False."""
+        return self.acquire_all(self._wanted(needs.keys), waits=False)
 
     def _take_few(self, wanted: list[Wanted]) -> bool:
         """Try thin locks. They are not worth it for a single statement, but a routine runs many."""

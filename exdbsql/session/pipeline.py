@@ -327,8 +327,8 @@ class Pipeline:
         else:
             transaction.check_tables(planned.tables)
             outcome = (
-                in_context(locks.run, transaction, call, values, False)
-                if locks.waits and planned.locks_rows
+                in_context(locks.run_planned, planned, transaction, call, values, False)
+                if locks.waits and planned.writes
                 else in_context(call, transaction, values)
             )
         if block.early is not None and planned.writes:
@@ -344,8 +344,8 @@ class Pipeline:
                 raise DefinitionsChanged
             running.thread = get_ident()
             outcome = (
-                in_context(locks.run, transaction, call, values, True)
-                if locks.waits and planned.locks_rows
+                in_context(locks.run_planned, planned, transaction, call, values, True)
+                if locks.waits and planned.writes
                 else in_context(call, transaction, values)
             )
             running.shield()

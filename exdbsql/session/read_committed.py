@@ -98,10 +98,12 @@ def run_logged(block: TransactionBlock, planned: PlannedStatement, call: Call, v
     for attempt in range(1, ATTEMPTS + 1):
         transaction, before = block.enter(), session.copy()
         given = session.statement = {}
-        waits = planned.locks_rows and locks.waits
+        waits = planned.writes and locks.waits
         try:
-            outcome = locks.run(transaction, call, values, False) if waits else call(transaction, values)
-            if planned.writes and not locks.waits:
+            outcome = (
+                locks.run_planned(planned, transaction, call, values, False) if waits else call(transaction, values)
+            )
+            if planned.writes and not waits:
                 transaction.refresh()
             break
         except ConflictError as conflict:

@@ -100,6 +100,8 @@ class CallStack:
             if activation.saved is not None:
                 suspension, self._locks.selected = activation.saved
                 txn.resume(suspension)
+                if txn.needs is not None:
+                    txn.needs.length = txn.undo_length
 
     def make_ready(self, activation: Activation, txn: Transaction) -> None:
         """Let a routine run statements."""

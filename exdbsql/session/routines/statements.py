@@ -69,7 +69,7 @@ class NestedPlan:
             bound, self.uses = self._prepare(cache)
         planned = PlannedStatement(bound)
         planned.converters = [_unchanged] * len(planned.converters)
-        planned.bind = _unchanged
+        planned.bind = _unchanged  # for CREATE TABLE AS
         if self._read_only and (planned.changes_rows or planned.writes and not planned.locks_rows):
             what = "SELECT FOR UPDATE" if planned.shape.kind == "SELECT" else planned.shape.kind
             raise NotSupportedError(f"{what} is not allowed in a non-volatile function")
@@ -77,6 +77,9 @@ class NestedPlan:
             plans.authorization.authorize(planned)
         statement = planned.statement
         columns = None if statement.columns is None else tuple((one.name, one.type) for one in statement.columns)
+        tables = [dictionary.tables.get(name) for name in planned.tables]
+        is_private = not statement.calls_routines and all(table and table.is_temporary for table in tables)
+        self._has_shared_rows = planned.locks_rows and not is_private
         self.called = statement.procedure and statement.procedure.routine
         if columns != self.columns:
             self.columns = columns
@@ -86,6 +89,10 @@ class NestedPlan:
     def _prepare(self, cache: StatementCache) -> tuple[Bound, tuple[Variable, ...]]:
         if first_keywords(self.sql, 1) == ("DO",):
             return plan_do(cache.planner, self.sql), ()
+        if self._is_dynamic and not self._tables and "$" not in self.sql and "?" not in self.sql:
+            bound = cache.planner.prepare(self.sql)  # texts that differ only in literals share a plan
+            if not bound.statement.slots:
+                return bound, ()
         return cache.planner.prepare_nested(self.sql, self._variables, self._tables, self.uses, self._results)
 
     @property
@@ -115,7 +122,7 @@ class NestedPlan:
                 or not activation.is_volatile
                 or (
                     txn.snapshot == self._engine.head[0]
-                    and (not self._consistency.catches_up or self._consistency.is_current_by_lease())
+                    and (not self._consistency.catches_up or self._consistency.has_lease())
                 )
             )
             and (activation.is_volatile or activation.is_ready or activation.caller.running is not None)  # type: ignore[union-attr]
@@ -123,7 +130,7 @@ class NestedPlan:
             if locks.waits:
                 locks.weak[planned.table_locks], locks.active = None, True
             if (read := planned.read) is not None:
-                if (outcome := read((), values, txn.snapshot, txn.by_table)) is not None:
+                if (outcome := read(planned.literals, values, txn.snapshot, txn.by_table)) is not None:
                     return outcome
             elif (short := planned.short[LOCKS if locks.waits else 0]) is not None and self._may_be_short(txn):
                 if not activation.is_ready:
@@ -167,8 +174,8 @@ class NestedPlan:
         activation.running = planned if planned.locks_rows or not planned.writes else None
         activation.subtransactions += self._is_dynamic  # a procedure that EXECUTE calls cannot commit
         try:
-            call = planned.statement.call
-            if planned.locks_rows and locks.waits and txn.former is None:
+            call, values = planned.statement.call, planned.literals + values
+            if self._has_shared_rows and locks.waits and txn.former is None:
                 return self._run_locking(txn, call, values)
             outcome: list[Row] | int = call(txn, values)
             return outcome

@@ -292,3 +292,43 @@ def test_random_transfers_keep_their_books(s, locks, seed):
 
     done = sum(s.together(transfer))
     assert s.run(s.one, "SELECT count(*), sum(abs(n)), (SELECT sum(n) FROM c) FROM log") == [(2 * done, 2 * done, 0)]
+
+
+@pytest.mark.parametrize("is_committed", [False, True])
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "DO $$ BEGIN PERFORM bump(generate_series(1, 100)); END $$",
+        "DO $$ BEGIN PERFORM bump(generate_series(1, 100)); COMMIT; END $$",
+        "SELECT count(bump(k)) FROM generate_series(1, 100) k",
+    ],
+)
+def test_a_long_loop_loses_no_update(s, sql, is_committed):
+    """In a cluster, its later locks are postponed. The other transaction ends before or after they are requested."""
+    body = """BEGIN UPDATE item SET n = n + 1 WHERE id = k; RAISE NOTICE 'once';
+        IF k = 100 THEN PERFORM pg_advisory_xact_lock(1); END IF; RETURN 0; END"""
+    s.define("FUNCTION bump(k integer) RETURNS integer", body)
+    s.run(
+        s.one,
+        "INSERT INTO item (n) SELECT 0 FROM generate_series(1, 100)",
+        "BEGIN",
+        "UPDATE item SET n = 5 WHERE id = 90",
+    )
+    s.run(s.one, f"SELECT pg_advisory_xact_lock({2 - is_committed})")
+    answer = s.blocked(s.two, sql)
+    s.run(s.one, "COMMIT")
+    answer()
+    assert (s.run(s.one, "SELECT sum(n) FROM item"), len(s.two.take_notices())) == ([(105,)], 100)
+
+
+@pytest.mark.parametrize("change", ["UPDATE u SET v = 0 WHERE id = 1", "INSERT INTO u VALUES (0, -5)"])
+def test_a_new_snapshot_finds_a_conflict_among_many_writes(s, change):
+    s.set("row_locks = optimistic")
+    s.run(
+        s.one,
+        "CREATE TABLE u (id integer PRIMARY KEY, v integer UNIQUE)",
+        "INSERT INTO u SELECT g, g FROM generate_series(1, 100) g",
+    )
+    s.run(s.two, "BEGIN", "UPDATE u SET v = -v RETURNING v")
+    s.run(s.one, change)
+    assert state_of(s.run, s.two, "SELECT * FROM u") in ("40001", "23505")
