@@ -14,7 +14,7 @@ from weakref import ref
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.commands.control import Control, CreateTableAs, Exchange, Show, parse_control
 from exdbsql.commands.declared_cursors import Declare, Fetch
-from exdbsql.commands.placeholders import placeholder_number, replace_placeholders, with_casts
+from exdbsql.commands.placeholders import placeholder_number, replace_placeholders, with_casts, without_arguments
 from exdbsql.commands.prepared import Execute, Prepare
 from exdbsql.commands.select_into import read_select_into
 from exdbsql.commands.show import exchange_answer
@@ -39,6 +39,7 @@ Decoder = Callable[[bytes], Any]
 
 _VALUE_BYTES: Final = 200
 _UNSPECIFIED: Final = (0, 705)
+_VOID: Final = 2278
 _NO_ROWS: Final = Shape("")
 
 
@@ -122,7 +123,9 @@ class ParsedStatement(Statement):
             )
         super().__init__(parts[0].text, parts[0]._shifts[0][1])
         self.source = sql
-        declared = {n: _declared_type(oid, session) for n, oid in enumerate(oids) if oid not in _UNSPECIFIED}
+        declared = {n: _declared_type(oid, session) for n, oid in enumerate(oids) if oid not in (*_UNSPECIFIED, _VOID)}
+        if unused := {n for n, oid in enumerate(oids) if oid == _VOID}:
+            self.text = self.text if self.word == "CALL" else without_arguments(self.text, unused)
         try:
             if declared:
                 casts = {n: f"(${n + 1}::{session.names.shown_sql(str(kind))})" for n, kind in declared.items()}

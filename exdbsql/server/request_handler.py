@@ -166,7 +166,8 @@ class RequestHandler:
         return self._frame(request[0], FAILED, messages.error_to_wire(error))
 
     def _frame(self, request_id: int, status: int, payload: Any) -> bytes:
-        message = [request_id, status, payload, self._state(), self._notices + self.session.take_notices()]
+        notices = self._notices + self.session.take_notices()
+        message = [request_id, status, payload, self._state(), notices and _newest(notices, self._frame_limit // 16)]
         self._notices.clear()
         own = self._own_state()
         if own != self._told:
@@ -362,3 +363,12 @@ def _text_or_bytes(data: Any) -> str | bytes:
     if isinstance(data, (str, bytes)):
         return data
     raise ProtocolError("COPY data must be text or bytes")
+
+
+def _newest(notices: list[str], room: int) -> list[str]:
+    """The last notices that have at most so many characters. The others must not make a reply too long."""
+    for kept, notice in enumerate(reversed(notices)):
+        room -= len(notice) + 2
+        if room < 0:
+            return [f"WARNING: {len(notices) - kept} notices were dropped", *notices[len(notices) - kept :]]
+    return notices

@@ -346,6 +346,7 @@ class Session:
     def _forget_plans(self) -> None:
         for cache in {self._database.statements, self.plans.statements}:
             cache.forget_plans()
+        self.host.forget()
 
     def forget_plans(self) -> None:
         """DISCARD PLANS: plan the statements of this session anew."""

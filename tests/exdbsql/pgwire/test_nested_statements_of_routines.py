@@ -225,3 +225,27 @@ def test_notices_precede_the_error(db):
     assert (diag.severity, diag.context, diag.schema_name) == ("ERROR", place(3), None)
     assert (diag.column_name, diag.constraint_name, diag.datatype_name, diag.table_name) == ("c", "n", "d", "t")
     assert rows(db, "SELECT 1") == [(1,)]
+
+
+def test_out_parameters_as_jdbc_sends_them(db):
+    define(db, "FUNCTION f(OUT a integer, b integer, OUT c integer)", "BEGIN a := b; c := b + 1; END")
+    define(db, "PROCEDURE p(OUT a integer, b integer, OUT c integer)", "BEGIN a := b; c := b + 1; END")
+    for sql in (b"select * from f($1,$2,$3) as result", b"call p($1,$2,$3)"):
+        result = db.pgconn.exec_params(sql, [None, b"1", None], [2278, 23, 2278])
+        assert (result.error_message, result.get_value(0, 0), result.get_value(0, 1)) == (b"", b"1", b"2")
+
+
+def test_deferred_triggers_fire_at_each_commit(db):
+    define(db, "FUNCTION f() RETURNS trigger", "BEGIN UPDATE t SET n = 10 / id WHERE id = NEW.id; RETURN NULL; END")
+    db.execute("CREATE CONSTRAINT TRIGGER g AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION f()")
+    body = """INSERT INTO t VALUES (1); ASSERT (SELECT n IS NULL FROM t); COMMIT; ASSERT (SELECT n = 10 FROM t);
+        INSERT INTO t VALUES (2); SET CONSTRAINTS ALL IMMEDIATE; ASSERT (SELECT sum(n) = 15 FROM t); COMMIT;
+        INSERT INTO t VALUES (0)"""
+    assert failure(db, f"DO $$ BEGIN {body}; END $$").sqlstate == "22012"
+    assert rows(db, "SELECT sum(n), count(*) FROM t") == [(15, 2)]
+
+
+def test_execute_with_changing_literals(db):
+    body = "EXECUTE format('INSERT INTO t VALUES (%s, %L)', i % 3 + 3 * (i / 3), i); EXECUTE 'SELECT n FROM t WHERE id = ' || i % 2 INTO v"
+    db.execute(f"DO $$ DECLARE v integer; BEGIN FOR i IN 0..9 LOOP {body}; ASSERT v = i % 2; END LOOP; END $$")
+    assert rows(db, "SELECT sum(id), sum(n) FROM t") == [(45, 45)]

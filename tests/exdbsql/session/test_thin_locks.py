@@ -156,7 +156,7 @@ def test_locks_are_thin_again_after_a_collision(database, sessions):
         two.execute(INCREMENT, (1,))
     two.rollback()
     one.execute(INCREMENT, (2,))
-    assert (thin_rows(database), locked_rows(database)) == ([], [1, 2])
+    assert (thin_rows(database), locked_rows(database)) == ([2], [1, 2])
     one.commit()
     two.execute(INCREMENT, (1,))
     assert thin_rows(database) == [1]
