@@ -17,7 +17,7 @@ import weakref
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Sequence
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from math import inf
 from time import monotonic
 from typing import Any, Final
@@ -155,10 +155,13 @@ class SessionLocks(LockOwner):
         """`run` for a client's statement. CALL and DO have no rows of their own to lock."""
         if not planned.statement.calls_routines:
             return self.run(transaction, call, values, alone)
-        work = (lambda transaction, values: self.run(transaction, call, values, alone)) if planned.locks_rows else call
+        work = partial(self._run_with, call, alone) if planned.locks_rows else call
         if self.manager.is_standalone or self.in_routine:
             return work(transaction, values)
         return run_batched(self, work, transaction, values)
+
+    def _run_with(self, call: Callable[..., Any], alone: bool, transaction: Transaction, values: Any) -> Any:
+        return self.run(transaction, call, values, alone)
 
     def run(self, transaction: Transaction, call: Callable[[Transaction, Any], Any], values: Any, alone: bool) -> Any:
         """Run a writing statement with waiting locks. `alone` means that it is an autocommit transaction.
