@@ -1,5 +1,7 @@
 """Routines and triggers in scripts, and the commands that describe them."""
 
+from pathlib import Path
+
 import pytest
 from click.testing import CliRunner
 
@@ -57,6 +59,22 @@ def run(script):
 def test_output(script, output):
     done = run(script)
     assert (done.stdout, done.stderr) == (output, "")
+
+
+@pytest.mark.slow
+def test_a_dump_restores_without_firing_triggers(tmp_path):
+    def shell(name, *arguments):
+        done = CliRunner().invoke(main, ["shell", str(tmp_path / name), *map(str, arguments)])
+        assert done.exit_code == 0, done.stderr
+        return done.stdout
+
+    shell("source", "-f", Path(__file__).parents[1] / "clients" / "routines.sql")
+    dump = shell("source", "-c", "\\dump")
+    (tmp_path / "dump.sql").write_text(dump, encoding="utf-8")
+    shell("copy", "-c", "CREATE ROLE caller", "-f", tmp_path / "dump.sql")
+    assert shell("copy", "-c", "\\dump") == dump
+    for command in ("\\df+ *.*", "\\d item", "TABLE app.log", "TABLE item"):
+        assert shell("copy", "-c", command) == shell("source", "-c", command)
 
 
 def test_an_error_follows_its_notices_and_has_a_context():

@@ -57,7 +57,8 @@ def default_acl(access: Access, letter: str, owner: int) -> Array:
 def _items(grants: Iterable[Grant]) -> Array:
     letters: dict[tuple[str, str], str] = {}
     order = list(_LETTERS)
-    for grant in sorted(grants, key=lambda g: (g.grantee != g.grantor, g.grantee, g.grantor, order.index(g.privilege))):
+    ordered = sorted(grants, key=lambda g: (g.grantee != g.grantor, g.grantee, g.grantor, order.index(g.privilege)))
+    for grant in sorted(ordered, key=lambda g: (g.grantee, g.privilege) != (PUBLIC, "EXECUTE")):
         pair = _quoted(grant.grantee), _quoted(grant.grantor)
         letters[pair] = letters.get(pair, "") + _LETTERS[grant.privilege] + "*" * grant.grantable
     return Array.of_elements(tuple(f"{grantee}={text}/{grantor}" for (grantee, grantor), text in letters.items()))
