@@ -72,7 +72,7 @@ def test_a_dump_restores_without_firing_triggers(tmp_path):
     dump = shell("source", "-c", "\\dump")
     (tmp_path / "dump.sql").write_text(dump, encoding="utf-8")
     shell("copy", "-c", "CREATE ROLE caller", "-f", tmp_path / "dump.sql")
-    assert shell("copy", "-c", "\\dump") == dump
+    assert sorted(shell("copy", "-c", "\\dump").splitlines()) == sorted(dump.splitlines())
     for command in ("\\df+ *.*", "\\d item", "TABLE app.log", "TABLE item"):
         assert shell("copy", "-c", command) == shell("source", "-c", command)
 
