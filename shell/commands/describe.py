@@ -85,6 +85,7 @@ _PRIVILEGES = _Kind(
     f"SELECT {_SHOWN} AS relation, pg_get_userbyid(relowner) AS owner, array_to_string(relacl, ', ') AS privileges "
     f"FROM {_RELATIONS} WHERE relkind NOT IN ('i', 'c') AND {_IS_USERS} ORDER BY 1",
 )
+_COMPOSITES = f"SELECT {_SHOWN} AS type FROM {_RELATIONS} WHERE relkind = 'c' ORDER BY 1"
 _KINDS = (_TABLES, _VIEWS, _SEQUENCES, _INDEXES)
 
 _COLUMNS_OF = """
@@ -133,6 +134,14 @@ def describe(context: Context, argument: str) -> None:
         if found:
             return
         known += names
+    composites = _matching(context, _names(executor.execute(context, _COMPOSITES), "type"), argument)
+    for name in composites:
+        context.output.line(f'Composite type "{name}"')
+        executor.show_rows(
+            context, _DESCRIPTION[:2], [row[:2] for row in _ask(context, _COLUMNS_OF, name)], footer=False
+        )
+    if composites:
+        return
     raise CommandError(_not_found(argument, known))
 
 

@@ -37,6 +37,15 @@ def run(script):
     ("script", "output"),
     [
         ("SELECT part('{1,2,3}')::text;", "{1,2}\n"),
+        ("CREATE TYPE pair AS (n integer);\n\\d pair", 'Composite type "pair"\nn|integer\n'),
+        (
+            (
+                "CREATE SEQUENCE s; CREATE FUNCTION f(a int DEFAULT app.hidden()) RETURNS int8 RETURN (SELECT nextval('s') FROM t);"
+                "SELECT u.routine_name, table_name, sequence_name, r.routine_schema FROM information_schema.routine_table_usage u,"
+                " information_schema.routine_sequence_usage, information_schema.routine_routine_usage r;"
+            ),
+            "f|t|s|app\n",
+        ),
         ("\\df", "public|fail|trigger||func\npublic|part|integer[]|a integer[], n integer DEFAULT 2|func\n"),
         ("\\df+ app.*", "app|hidden|integer||func|volatile|exdb|invoker||sql|RETURN 1|\n"),
         (

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache
 
-from exdbsql.engine.query.binder.deparse import deparse
+from exdbsql.engine.query.binder.deparse import ARGUMENTS_ID, deparse
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.catalog.source import CatalogSource
@@ -110,7 +110,9 @@ class BoundSource(CatalogSource):
             return "BEGIN ATOMIC\n" + "".join(f" {text};\n" for text in statements) + "END"
         types = [base_and_domain(self.routine_type(one.type))[0] for one in routine.inputs]
         columns = tuple(Column(one.name, t) for one, t in zip(routine.inputs, types, strict=True) if one.name)
-        binder, (node,) = self._parsed(routine.body, Table(-1, bare_name(routine.name), TableKind.LOCAL, columns))
+        binder, (node,) = self._parsed(
+            routine.body, Table(ARGUMENTS_ID, bare_name(routine.name), TableKind.LOCAL, columns)
+        )
         for slot, t in zip(binder.context.slots, types, strict=False):
             slot.type = t
         return f"RETURN {shown_text(deparse(binder, node, routine.body, pretty=False), self.names, query=True)}"

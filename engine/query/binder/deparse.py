@@ -34,6 +34,8 @@ _PARENTHESIZED: Final = (
     *(syntax.Operator, syntax.Quantified, syntax.Logical, syntax.Not, syntax.IsNull, syntax.IsTruth, syntax.IsJson),
     *(syntax.IsDistinct, syntax.Like, syntax.Between, syntax.InList, syntax.Collate),
 )
+ARGUMENTS_ID: Final = -(2**62)
+"""The ID of a table whose columns stand for the arguments of a routine."""
 _CONDITIONALS: Final = ("coalesce", "greatest", "least")
 _SQL_FORMS: Final = {
     ("substring", 2): "SUBSTRING({0} FROM {1})",
@@ -84,6 +86,7 @@ class _Printer:
         self._pretty = pretty
         self._indent = ""
         self._in_trigger = len(binder.scope.sources) == 2
+        self._in_routine = any(one.table and one.table.id == ARGUMENTS_ID for one in binder.scope.sources)
 
     def print(self, node: syntax.Expression) -> _Printed:
         """An expression without the cast that its context may add."""
@@ -322,7 +325,8 @@ class _Printer:
 
         operand, is_array = self.print(node.operand).text, (self._type(node.operand) or TEXT).is_array
         brackets = (f"[{f'{bound(i.lower)}:' * i.is_slice}{bound(i.upper)}]" for i in node.indexes)
-        return _Printed((operand if isinstance(node.operand, syntax.ColumnRef) else f"({operand})") + "".join(brackets))
+        is_column = isinstance(node.operand, syntax.ColumnRef) and not self._in_routine
+        return _Printed((operand if is_column else f"({operand})") + "".join(brackets))
 
     def _case(self, node: syntax.Case) -> _Printed:
         default = node.default or syntax.Null(node.start)

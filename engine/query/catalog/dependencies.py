@@ -149,6 +149,12 @@ def _of_texts(source: CatalogSource) -> _Edges:
                         yield own, _relation(stored), "n"
 
 
+def used_by_routines(source: CatalogSource) -> list[tuple[int, int]]:
+    """The OID of each routine, with that of each object that its standard body or one of its defaults names."""
+    edges = dict.fromkeys(_of_texts(source))
+    return [(own[1], used[1]) for own, used, _ in edges if own[0] == oids.CATALOGS["pg_proc"]]
+
+
 def _holder(text: StoredText) -> _Address:
     """The catalog row that holds a text."""
     _, place, owner, member = text

@@ -2,8 +2,10 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from functools import partial
 from typing import Any, Final
 
+from exdbsql.engine.query.catalog.dependencies import used_by_routines
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, row
 from exdbsql.engine.query.catalog.triggers import action_sql, user_triggers
@@ -86,6 +88,19 @@ def _privileges(source: CatalogSource) -> Rows:
             )
 
 
+def _routine_usage(source: CatalogSource) -> Rows:
+    own = {one.oid: _specific(source, one) for one in Procedures(source).own}
+    return [(*own[user], *own[used]) for user, used in used_by_routines(source) if used in own]
+
+
+def _relation_usage(source: CatalogSource, *, of_sequences: bool) -> Rows:
+    own = {one.oid: one for one in Procedures(source).own}
+    for user, used in used_by_routines(source):
+        if used in source.relations and (source.relations[used] in source.sequences) == of_sequences:
+            specific = _specific(source, own[user])
+            yield *specific, *specific[:2], own[user].name, *source.full_name(source.relations[used])
+
+
 def _triggers(source: CatalogSource) -> Rows:
     procedures = Procedures(source)
     order: Counter[object] = Counter()
@@ -147,6 +162,13 @@ RELATIONS: Final = {
     ),
     "routine_privileges": _PRIVILEGES,
     "role_routine_grants": _PRIVILEGES,
+    "routine_routine_usage": SystemView(_names("specific", "routine"), _routine_usage),
+    "routine_table_usage": SystemView(
+        _names("specific", "routine", "table"), partial(_relation_usage, of_sequences=False)
+    ),
+    "routine_sequence_usage": SystemView(
+        _names("specific", "routine", "sequence"), partial(_relation_usage, of_sequences=True)
+    ),
     "triggers": SystemView(
         f"{_names('trigger')} event_manipulation {_TRIGGERED} action_order:i action_condition action_statement "
         "action_orientation action_timing action_reference_old_table action_reference_new_table "
