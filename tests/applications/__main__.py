@@ -1,0 +1,81 @@
+"""Install third-party applications and run their journeys on three nodes. See docs/applications.md."""
+
+import argparse
+import os
+import shutil
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+JOURNEYS = Path(__file__).resolve().parent / "journeys"
+NAMES = sorted(script.parent.name for script in JOURNEYS.glob("*/run.sh"))
+INSTALL_TIMEOUT_S = 1200
+RUN_TIMEOUT_S = 900
+
+
+def declared(name, variable):
+    """The value of a variable at the head of an application's script, or the empty string."""
+    lines = (JOURNEYS / name / "run.sh").read_text(encoding="utf-8").splitlines()
+    return next((line.partition("=")[2].strip("'") for line in lines if line.startswith(f"{variable}=")), "")
+
+
+def isolated(*command):
+    """The command in a network namespace of its own. Its processes end with it."""
+    as_root = ["--map-root-user"] if os.geteuid() else []
+    return ["unshare", *as_root, "--net", "--pid", "--mount-proc", "--kill-child", *command]
+
+
+def succeeds(command, log, timeout_s):
+    with log.open("w", encoding="utf-8") as output:
+        try:
+            streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
+            return subprocess.call(command, timeout=timeout_s, cwd=ROOT, **streams) == 0
+        except subprocess.TimeoutExpired:
+            print(f"timed out after {timeout_s} s", file=output)
+            return False
+
+
+def check(name, cache, server):
+    """Return the result of one application, and the log of its last step."""
+    script, folder = JOURNEYS / name / "run.sh", cache / name
+    folder.mkdir(parents=True, exist_ok=True)
+    log = folder / "install.log"
+    if not succeeds(["bash", script, "install", folder], log, INSTALL_TIMEOUT_S):
+        return "NOT INSTALLED", log
+    log = folder / f"{server}.log"
+    command = isolated(sys.executable, "-m", "tests.applications.inside", server, script, folder)
+    if succeeds(command, log, RUN_TIMEOUT_S):
+        return "passed", log
+    return ("blocked" if server == "exdbsql" and declared(name, "BLOCKED_BY") else "FAILED"), log
+
+
+def main():
+    parser = argparse.ArgumentParser(prog="python -m tests.applications", description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"default: all of {', '.join(NAMES)}")
+    parser.add_argument("--cache", type=Path, default=Path("/var/tmp") / f"exdbsql-applications-{os.geteuid()}")
+    parser.add_argument("--postgresql", action="store_true", help="check the journeys on a private PostgreSQL")
+    options = parser.parse_args()
+    if unknown := [name for name in options.names if name not in NAMES]:
+        parser.error(f"unknown application {unknown[0]}; choose from {', '.join(NAMES)}")
+    if not shutil.which("unshare") or subprocess.call(isolated("true")):
+        sys.exit("the applications run only in a network namespace, and unshare cannot create one")
+    options.cache.mkdir(parents=True, exist_ok=True)
+    if options.cache.stat().st_uid != os.geteuid():
+        sys.exit(f"{options.cache} belongs to another user; choose a folder with --cache")
+    failures = 0
+    for name in options.names or NAMES:
+        start = time.monotonic()
+        result, log = check(name, options.cache.resolve(), "postgresql" if options.postgresql else "exdbsql")
+        reason = f" by {declared(name, 'BLOCKED_BY')}" if result == "blocked" else ""
+        print(f"{name:18}{declared(name, 'VERSION'):10}{time.monotonic() - start:5.0f} s  {result}{reason}", flush=True)
+        if result.isupper():
+            failures += 1
+            last = log.read_text(encoding="utf-8", errors="replace").splitlines()[-30:]
+            print(*(f"    {line[:300]}" for line in last), f"    (from {log})", sep="\n", flush=True)
+    return 1 if failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
