@@ -26,7 +26,7 @@ from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.certification import REWRITTEN, WINDOW, CertificationHistory, certify, too_old
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.ddl_parts import without_parts
-from exdbsql.engine.txn.foreign_key_checks import links_to_recheck
+from exdbsql.engine.txn.foreign_key_checks import links_to_recheck, with_rewritten_orphans
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -88,6 +88,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
             resolved,
             {store.definition.id: writes for store, writes in placed},
             lambda one: one in database.tables_by_id and database.tables_by_id[one].changed_at > transaction.snapshot,
+            waivers_of(transaction),
         )
         _check_rows(database, schema_change, placed, transaction, transaction)
         database.check_rewrite(schema_change.dropped, schema_change.added, placed)
@@ -155,7 +156,9 @@ def _check_rows(
         database.tables_by_id,
         lambda store: store.changed_at > transaction.snapshot or bool(store.reserved),
     )
-    commits.check_references(links, placed, None, holder, waivers_of(transaction))
+    written = {store.definition.id: writes for store, writes in placed}
+    waivers = with_rewritten_orphans(waivers_of(transaction), database.links, schema_change.rebuilt_tables, written)
+    commits.check_references(links, placed, None, holder, waivers)
 
 
 def public_reads(catalog: PrivateCatalog, reads: ReadSet) -> ReadSet:
@@ -280,13 +283,15 @@ def _certified(
         schema_change = prepare_schema_change(database, resolved, written, builder=builder)
     ids, snapshot = schema_change.ids, write_set.snapshot_position
     tables = tuple(TableWrites(ids.get(one.table_id, one.table_id), one.shape, one.rows) for one in write_set.tables)
-    rows = WriteSet(snapshot, tables, (), write_set.waivers)
+    written = {one.table_id: one.rows for one in tables}
+    waivers = with_rewritten_orphans(write_set.waivers, database.links, schema_change.rebuilt_tables, written)
+    rows = WriteSet(snapshot, tables, (), waivers)
 
     @cache
     def has_changed(table_id: int) -> bool:
         return snapshot < position - WINDOW or database.certification.has_changed(table_id, snapshot)
 
-    check_references(database, schema_change, resolved, {one.table_id: one.rows for one in tables}, has_changed)
+    check_references(database, schema_change, resolved, written, has_changed, write_set.waivers)
     if tables or write_set.read_set:
         certify_rows(database, position, schema_change, rows, lambda store: has_changed(store.definition.id))
     return schema_change, rows

@@ -12,8 +12,8 @@ from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_i
 from exdbsql.engine.ddl.stores import altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
-from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.foreign_key_checks import Written, orphaned_values, validate_rows, violation_except
+from exdbsql.engine.txn.foreign_keys import Reference, Waivers
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.schema.base.decimal_context import in_own_context
@@ -92,6 +92,7 @@ def check_references(
     resolved: ResolvedDdl,
     written: Written,
     has_changed: Callable[[int], bool],
+    waivers: Waivers,
 ) -> None:
     """Repeat the origin's checks of foreign keys whose tables have changed since its snapshot.
 
@@ -101,6 +102,7 @@ def check_references(
         resolved: the DDL.
         written: the rows that the same commit changes, by final table id.
         has_changed: whether another commit has changed the table with an id since the snapshot.
+        waivers: the values that the commit does not check.
 
     Raises:
         IntegrityError: 23503.
@@ -113,8 +115,18 @@ def check_references(
             if not reference.key.is_valid and has_changed(child):
                 raise constraints.changed_source_conflict(reference.child.name)
             is_outdated = reference.key.is_valid and (is_unchecked or has_changed(child) or has_changed(parent))
-            if is_outdated and (violation := validate_rows(reference, written)) is not None:
-                raise violation
+            if is_outdated and validate_rows(reference, written) is not None:
+                tolerated = {*waivers.get(reference.name, ()), *_former_orphans(database, reference)}
+                if (violation := violation_except(reference, written, tolerated)) is not None:
+                    raise violation
+
+
+def _former_orphans(database: SchemaOwner, reference: Reference) -> Iterator[object]:
+    """The values that earlier waivers have left without a parent, if the commit does not add or validate the key."""
+    child = database.tables_by_id.get(reference.child.definition.id)
+    for former in () if child is None else database.links.outgoing.get(child, ()):
+        if former.key == reference.key:
+            yield from orphaned_values(former, former.child.rows)
 
 
 def _relied_on(

@@ -177,13 +177,38 @@ def relied_on(
     return found
 
 
+def with_rewritten_orphans(
+    waivers: Waivers, links: ForeignKeyGraph, rebuilt: Iterable[TableStore], written: Written
+) -> Waivers:
+    """Also waive the orphans that a commit overwrites in tables that it rebuilds, because those lack the old rows."""
+    found = dict(waivers)
+    for store in rebuilt:
+        for reference in links.outgoing.get(store, ()):
+            if reference.key.is_valid and (values := orphaned_values(reference, written.get(store.definition.id, ()))):
+                found[reference.name] = values.union(found.get(reference.name, ()))
+    return found
+
+
+def orphaned_values(reference: Reference, keys: Iterable[Key]) -> set[Value]:
+    """The values that these newest rows reference and no row has."""
+    values = set(map(reference.child_value, filter(None, map(reference.child.rows.get, keys))))
+    return {value for value in values if not (reference.is_null(value) or reference.parent_keys(value))}
+
+
 @overridable
 def validate_rows(reference: Reference, written: Written) -> IntegrityError | None:
     """Return the first violation of a foreign key by the rows that a commit with DDL leaves alone, or None."""
+    return violation_except(reference, written, ())
+
+
+def violation_except(reference: Reference, written: Written, tolerated: Collection[Value]) -> IntegrityError | None:
+    """Like `validate_rows`, but ignores some values."""
     children, parents = written.get(reference.child.definition.id, {}), written.get(reference.parent.definition.id, {})
     added = {reference.parent_value(row) for row in parents.values() if row is not None}
     kept = [row for key, row in list(reference.child.rows.items()) if key not in children]
     for value in dict.fromkeys(map(reference.child_value, kept)):
+        if value in tolerated:
+            continue
         if reference.is_null(value):
             try:
                 reference.check_match(value)

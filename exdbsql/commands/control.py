@@ -234,6 +234,13 @@ class Notify:
     payload: str
 
 
+@dataclass(frozen=True, slots=True)
+class InvalidateConstraints:
+    """``UPDATE pg_constraint SET convalidated = false``. `query` selects the OIDs of the constraints."""
+
+    query: str
+
+
 Control = (
     Begin
     | Commit
@@ -244,6 +251,7 @@ Control = (
     | CreateTableAs
     | Materialize
     | SetConstraints
+    | InvalidateConstraints
     | Truncate
     | LockTables
     | Listen

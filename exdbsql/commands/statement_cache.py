@@ -15,6 +15,7 @@ from weakref import WeakValueDictionary
 
 from exdbsql.commands.binding import fast_binder
 from exdbsql.commands.cache_budget import CacheBudget
+from exdbsql.commands.catalog_update_syntax import read_catalog_update
 from exdbsql.commands.control import Control, parse_control
 from exdbsql.commands.executemany import run_inserts
 from exdbsql.commands.procedures import plan_do, with_procedure
@@ -407,8 +408,8 @@ class StatementCache:
         try:
             planned = self._of(self._planner.prepare(sql))
         except ProgrammingError as error:
-            if error.sqlstate == states.SYNTAX_ERROR and (control := read_select_into(sql)) is not None:
-                return control  # the binder refuses INTO, so that other queries need no test for it
+            if (control := read_refused(sql, error)) is not None:
+                return control
             if not parameters or error.sqlstate not in _TYPE_ERRORS:
                 raise
             placeholders = self._planner.placeholders(sql)
@@ -536,6 +537,13 @@ def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = N
     if len(cache) >= (limit or LIMIT):
         cache.clear()
     cache[key] = entry
+
+
+def read_refused(sql: str, error: ProgrammingError) -> Control | None:
+    """The utility statement behind a text that the binder refused. Other statements thus need no test for these."""
+    if error.sqlstate == states.SYNTAX_ERROR:
+        return read_select_into(sql)
+    return read_catalog_update(sql) if error.sqlstate == states.UNDEFINED_TABLE else None
 
 
 def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:

@@ -8,6 +8,7 @@ undo them.
 from dataclasses import replace
 from typing import Final
 
+from exdbsql.commands.catalog_update import invalidate_constraints
 from exdbsql.commands.cluster_statements import AlterCluster, alter_cluster
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.control import (
@@ -17,6 +18,7 @@ from exdbsql.commands.control import (
     CreateTableAs,
     Discard,
     Exchange,
+    InvalidateConstraints,
     Listen,
     LockTables,
     Modes,
@@ -108,6 +110,8 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             block.check_writable("TRUNCATE")
             truncate(session, database, statement)
             return _done("TRUNCATE TABLE")
+        case InvalidateConstraints():
+            return Shape("UPDATE"), None, invalidate_constraints(session, database, statement), None
         case LockTables():
             lock_tables(session, statement)
             return _done("LOCK TABLE")

@@ -12,6 +12,7 @@ from typing import Any, Final
 from weakref import ref
 
 from exdbsql.cluster.information import ExchangeReport
+from exdbsql.commands.catalog_update_syntax import read_catalog_update
 from exdbsql.commands.control import Control, CreateTableAs, Exchange, Show, parse_control
 from exdbsql.commands.declared_cursors import Declare, Fetch
 from exdbsql.commands.placeholders import placeholder_number, replace_placeholders, with_casts, without_arguments
@@ -150,6 +151,8 @@ class ParsedStatement(Statement):
         control: Control | None = parse_control(self.text)
         if control is None and "into" in self.text.lower() and first_keywords(self.text, 1) != ("INSERT",):
             control = read_select_into(self.text)
+        if control is None and "pg_constraint" in self.text.lower():
+            control = read_catalog_update(self.text)
         if isinstance(control, Declare | CreateTableAs) and any(map(placeholder_number, scan(control.query))):
             plan = session.plan(control.query)
         elif control is None and not is_ddl(first_keywords(self.text)):

@@ -210,15 +210,15 @@ def _require_constraint(table: Table, name: str) -> None:
 
 
 def _validate_constraint(dictionary: "Dictionary", table: Table, action: ValidateConstraint) -> "Dictionary":
-    name = action.name
+    name, valid = action.name, action.is_valid
     _require_constraint(table, name)
     if any(key.name == name for key in table.unique_keys):
         message = f'constraint "{name}" of relation "{table.name}" is not a foreign key or check constraint'
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     made = replace(
         table,
-        checks=tuple(replace(check, is_valid=True) if check.name == name else check for check in table.checks),
-        foreign_keys=tuple(replace(key, is_valid=True) if key.name == name else key for key in table.foreign_keys),
+        checks=tuple(replace(check, is_valid=valid) if check.name == name else check for check in table.checks),
+        foreign_keys=tuple(replace(key, is_valid=valid) if key.name == name else key for key in table.foreign_keys),
     )
     return dictionary if made == table else with_table(dictionary, made)
 

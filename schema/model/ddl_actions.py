@@ -127,9 +127,10 @@ class SetNotNull:
 
 @dataclass(frozen=True, slots=True)
 class ValidateConstraint:
-    """``VALIDATE CONSTRAINT``."""
+    """``VALIDATE CONSTRAINT``, or without `is_valid` its reverse, which only an UPDATE of pg_constraint makes."""
 
     name: str
+    is_valid: bool = True
 
 
 @dataclass(frozen=True, slots=True)

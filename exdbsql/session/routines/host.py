@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.commands.control import CreateTableAs, Modes, parse_control
 from exdbsql.commands.declared_cursors import ALL, Close, Fetch, OpenCursor, run_cursor, turned
 from exdbsql.commands.result_rows import ResultRows
-from exdbsql.commands.select_into import read_select_into
+from exdbsql.commands.statement_cache import read_refused
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
 from exdbsql.engine.txn.lock_needs import Rerun
@@ -168,7 +168,7 @@ class SessionHost:
             try:
                 return NestedPlan(self.session, self.stack, sql, variables, read_only, results, is_dynamic)
             except ProgrammingError as error:
-                if error.sqlstate != states.SYNTAX_ERROR or (control := read_select_into(sql)) is None:
+                if (control := read_refused(sql, error)) is None:
                     raise
         if isinstance(control, CreateTableAs):
             query = NestedPlan(self.session, self.stack, control.query, variables, False)
