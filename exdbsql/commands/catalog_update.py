@@ -21,17 +21,11 @@ def invalidate_constraints(session: CommandSession, database: CommandDatabase, s
     session.require_superuser("update pg_constraint")
     database.require_level(LEVEL_2_DDL, "UPDATE of pg_constraint")
     selected = {oid for (oid,) in session.run(statement.query)[1] or ()}
-    steps = {
-        table.id: AlterTable(table.name, actions)
-        for table in session.dictionary.tables.values()
-        if (
-            actions := tuple(
-                ValidateConstraint(one.name, is_valid=False)
-                for one in (*table.foreign_keys, *table.checks)
-                if constraint_oid(table.name, one.name) in selected
-            )
-        )
-    }
+    steps: dict[int, AlterTable] = {}
+    for table in session.dictionary.tables.values():
+        names = [key.name for key in table.foreign_keys] + [check.name for check in table.checks]
+        if names := [name for name in names if constraint_oid(table.name, name) in selected]:
+            steps[table.id] = AlterTable(table.name, tuple(ValidateConstraint(name, is_valid=False) for name in names))
     if sum(len(step.actions) for step in steps.values()) < len(selected):
         raise NotSupportedError("only the foreign keys and checks of tables can be marked as not validated")
 

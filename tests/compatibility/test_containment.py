@@ -75,7 +75,9 @@ def test_the_optional_fields_that_level_1_lacks():
             ]
             unknown |= {f"{name}.{one.name}" for one in optional if one.name not in known}
     locks = {f"{name}.locks" for name in ("Select", "SetOperation", "Values")}
-    assert unknown == {"AlterView.column", "Join.using_alias", "TableFunction.columns", *locks}
+    routines = {"GrantPrivileges.routines", "SetOwner.routine"}
+    waivers = {"Table.enforces_references", "ValidateConstraint.is_valid"}
+    assert unknown == {"AlterView.column", "Join.using_alias", "TableFunction.columns", *locks, *routines, *waivers}
 
 
 def test_only_the_upgrade_guide_speaks_of_releases():
