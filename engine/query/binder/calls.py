@@ -54,7 +54,7 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """Bind a call of any kind."""
     context, clause = binder.context, binder.clause
     match = None
-    if context.dictionary.routines and not node.is_sql_form:
+    if context.dictionary.routines and not (node.is_sql_form or _is_typed_literal(context, node)):
         match = routine_lookup.find(binder, node, is_built_in=_is_built_in(context, node))
         if match is None and node.name != bare_name(node.name):
             node = replace(node, name=bare_name(node.name))
@@ -97,6 +97,10 @@ def _is_built_in(context: StatementContext, node: syntax.Call) -> bool:
     name = bare_name(node.name)
     is_registered = name in context.functions or name in context.aggregates
     return is_registered or is_built_in_function(name) or _is_cast(context, node)
+
+
+def _is_typed_literal(context: StatementContext, node: syntax.Call) -> bool:
+    return len(node.args) == 1 and isinstance(node.args[0], syntax.String) and _is_cast(context, node)
 
 
 def is_built_in_function(name: str) -> bool:

@@ -87,7 +87,9 @@ class FunctionsInFrom:
     def _function(self, node: syntax.Expression, definitions: Sequence[syntax.ColumnDefinition]) -> _Function:
         binder = ExpressionBinder(self.context, self.owner.scope, self.owner.queries, "functions in FROM")
         if isinstance(node, syntax.Call) and _is_plain(node) and node.name in _RECORDS:
-            return self._records(binder, node, definitions)
+            is_overloaded = bool(self.context.names.routines((node.name,)))
+            if definitions or not is_overloaded:
+                return self._records(binder, node, definitions)
         sets = _OutermostCall(self.context, self.context.new_rel(), node=node)
         binder.sets = sets
         if definitions:
