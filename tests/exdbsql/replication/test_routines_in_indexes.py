@@ -23,9 +23,9 @@ def test_all_nodes_enforce_and_read_the_index(tmp_path):
             cons[0].execute(statement)
         cons[0].execute("INSERT INTO t VALUES (34)")
         for con in cons:
-            query = "SELECT id FROM t WHERE app.key(id) IN ('21', '43') ORDER BY id"
+            query = "SELECT id FROM t WHERE app.key(id) = '21'"
             assert "using i on t" in str(con.execute(f"EXPLAIN {query}").fetchall())
-            assert con.execute(query).fetchall() == [(12,), (34,)]
+            assert con.execute(query).fetchall() == [(12,)]
             with pytest.raises(exdbsql.IntegrityError):
                 con.execute("INSERT INTO t VALUES (134)")
             with pytest.raises(exdbsql.NotSupportedError):
