@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder import routine_calls
-from exdbsql.engine.query.binder.routine_lookup import Match, values_of, visible_routines
+from exdbsql.engine.query.binder.routine_lookup import Match, values_of
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null, true
 from exdbsql.engine.query.ir.plan import AggregateCall, StateMachine
@@ -88,9 +88,12 @@ def applied(binder: ExpressionBinder, name: str, args: Sequence[Expr]) -> tuple[
     context = copy(binder.context)
     context.use_stored_names()
     operator = next((text for names, text in _OPERATOR_FUNCTIONS.items() if re.fullmatch(names, name)), None)
-    if operator is not None and visible_routines(context.names, None, name):
-        operator = None
-    context.text = operator or f"{quote_name(name)}({', '.join(f'${at + 1}' for at in range(len(args)))})"
+    routines = context.names.routines((name,))
+    operator = None if routines else operator
+    slots = [f"${at + 1}" for at in range(len(args))]
+    if any(one.mode == "variadic" for routine in routines for one in routine.inputs):
+        slots[-1] = f"VARIADIC {slots[-1]}"
+    context.text = operator or f"{quote_name(name)}({', '.join(slots)})"
     context.slot_of_offset, context.name_log, context.called, context.requirements = {}, None, {}, []
     types = tuple(arg.known_type for arg in args)
     call = RoutineCall(Routine(name, arguments=(Argument("", ""),) * len(args)), types, types[0])
