@@ -7,6 +7,8 @@ import pytest
 import exdbsql
 from exdbsql.engine.routines import sql_isolated
 
+pytestmark = pytest.mark.slow
+
 SCHEMA = [
     "CREATE SCHEMA app",
     "CREATE TABLE t (id integer PRIMARY KEY, at timestamptz)",
