@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from copy import copy
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder import routine_calls
 from exdbsql.engine.query.binder.routine_lookup import Match, values_of
 from exdbsql.engine.query.binder.row_types import routine_type
+from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null, true
 from exdbsql.engine.query.ir.plan import AggregateCall, StateMachine
 from exdbsql.engine.query.semantics import operators
@@ -29,23 +29,6 @@ from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
-
-_NUMBER: Final = "(int[248]|int[248][248]|float[48]|interval_)"
-_OPERATOR_FUNCTIONS: Final = {
-    f"{_NUMBER}pl|numeric_add": "$1 + $2",
-    f"{_NUMBER}mi|numeric_sub": "$1 - $2",
-    f"{_NUMBER}mul|numeric_mul": "$1 * $2",
-    f"{_NUMBER}div|numeric_div": "$1 / $2",
-    "(int[248]|float[48]|(numeric|text|date|timestamp|timestamptz|interval|array)_)larger": "greatest($1, $2)",
-    "(int[248]|float[48]|(numeric|text|date|timestamp|timestamptz|interval|array)_)smaller": "least($1, $2)",
-    "int[48]inc|int8inc_any|numeric_inc": "$1 + 1",
-    "int[248]and": "$1 & $2",
-    "int[248]or": "$1 | $2",
-    "textcat|byteacat|jsonb_concat": "$1 || $2",
-    "booland_statefunc": "$1 AND $2",
-    "boolor_statefunc": "$1 OR $2",
-}
-"""PostgreSQL's functions behind operators, which are all strict. Only an aggregate can use them by name."""
 
 
 def bound_call(inner: ExpressionBinder, node: syntax.Call, match: Match) -> AggregateCall:
@@ -87,9 +70,9 @@ def applied(binder: ExpressionBinder, name: str, args: Sequence[Expr]) -> tuple[
     """The call of a function by its stored name, and whether that function is strict."""
     context = copy(binder.context)
     context.use_stored_names()
-    operator = next((text for names, text in _OPERATOR_FUNCTIONS.items() if re.fullmatch(names, name)), None)
     routines = context.names.routines((name,))
-    operator = None if routines else operator
+    function = None if routines else OPERATOR_FUNCTIONS.get(name)
+    operator = function.expression if function and len(function.args) == len(args) else None
     slots = [f"${at + 1}" for at in range(len(args))]
     if any(one.mode == "variadic" for routine in routines for one in routine.inputs):
         slots[-1] = f"VARIADIC {slots[-1]}"

@@ -10,6 +10,7 @@ from typing import Final
 
 from exdbsql.engine.query.functions import aggregates
 from exdbsql.engine.query.functions.conversions import promoted
+from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.functions.registry import Module, RoutineKind, Signature
 from exdbsql.engine.query.functions.signatures import Function, Kind
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
@@ -177,6 +178,7 @@ def _io_functions() -> Iterator[Signature]:
 
 def _declared() -> Iterator[Signature]:
     yield from _SPECIAL_FORMS
+    yield from (Signature(one.name, one.args, one.args[0]) for one in OPERATOR_FUNCTIONS.values())
     for signatures in (_operators, _aggregates, _window_functions, _io_functions):
         yield from signatures()
 

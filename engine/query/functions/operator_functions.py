@@ -1,0 +1,47 @@
+"""PostgreSQL's functions behind the common operators. CREATE AGGREGATE can name them, but a query cannot call them."""
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+
+class OperatorFunction(NamedTuple):
+    """A strict function as an expression of ``$1`` and ``$2``. Its result has the type of its first argument."""
+
+    name: str
+    args: tuple[str, ...]
+    expression: str
+
+
+_INTEGERS: Final = {"int2": "smallint", "int4": "integer", "int8": "bigint"}
+_NUMBERS: Final = {**_INTEGERS, "float4": "real", "float8": "double precision"}
+_ORDERED: Final = {
+    **_NUMBERS,
+    **{f"{name}_": name for name in ("numeric", "text", "date", "interval")},
+    "timestamp_": "timestamp without time zone",
+    "timestamptz_": "timestamp with time zone",
+    "array_": "anyarray",
+}
+_OPERATORS: Final = (
+    (_NUMBERS, {"pl": "+", "mi": "-", "mul": "*", "div": "/"}),
+    (_INTEGERS, {"and": "&", "or": "|"}),
+    ({"numeric_": "numeric"}, {"add": "+", "sub": "-", "mul": "*", "div": "/"}),
+    ({"interval_": "interval"}, {"pl": "+", "mi": "-"}),
+    ({"text": "text", "bytea": "bytea", "jsonb_con": "jsonb"}, {"cat": "||"}),
+    ({"bool": "boolean"}, {"and_statefunc": "AND", "or_statefunc": "OR"}),
+)
+
+
+def _functions() -> Iterator[OperatorFunction]:
+    for types, operators in _OPERATORS:
+        for prefix, t in types.items():
+            yield from (OperatorFunction(prefix + name, (t, t), f"$1 {op} $2") for name, op in operators.items())
+    for prefix, t in _ORDERED.items():
+        yield OperatorFunction(f"{prefix}larger", (t, t), "greatest($1, $2)")
+        yield OperatorFunction(f"{prefix}smaller", (t, t), "least($1, $2)")
+    yield OperatorFunction("int84pl", ("bigint", "integer"), "$1 + $2")
+    yield OperatorFunction("int4inc", ("integer",), "$1 + 1")
+    yield OperatorFunction("int8inc", ("bigint",), "$1 + 1")
+    yield OperatorFunction("int8inc_any", ("bigint", '"any"'), "$1 + 1")
+
+
+OPERATOR_FUNCTIONS: Final = {function.name: function for function in _functions()}
