@@ -27,6 +27,7 @@ CREATE FUNCTION items(low integer DEFAULT -1) RETURNS SETOF item LANGUAGE sql ST
     AS 'SELECT * FROM public.item WHERE id > low';
 CREATE FUNCTION counts(item) RETURNS TABLE (id integer, "N" bigint) LANGUAGE sql AS 'SELECT $1.id, 1::bigint';
 CREATE FUNCTION first_of(anyarray) RETURNS anyelement LANGUAGE sql AS 'SELECT $1[1]';
+CREATE FUNCTION either(a anyelement, b anyelement DEFAULT NULL) RETURNS anyelement LANGUAGE sql AS 'SELECT coalesce(a, b)';
 CREATE PROCEDURE note(id integer, INOUT done boolean DEFAULT false) LANGUAGE plpgsql AS $$
 BEGIN INSERT INTO app.log VALUES (id, 'called'); done := true; END $$;
 CREATE FUNCTION app.glue(text, text) RETURNS text LANGUAGE sql IMMUTABLE AS $$ SELECT $1 || $2 $$;

@@ -47,6 +47,8 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
         raise binder.context.unsupported(node, "full-text search")
     if kind == "jsonpath" and not brackets:  # Paths are text, and the functions that take them parse them.
         return operators.cast(binder.context, node, binder.bind(node.operand), TEXT)
+    if target == "unknown" and isinstance(node.operand, syntax.Null | syntax.String):  # pg_dump writes NULL::unknown.
+        return binder.bind(node.operand)
     if kind == "oid" and _called(node.operand) == "pg_typeof":
         return _converted(binder.context, binder.bind(node.operand), "regtype", "oid")
     if kind not in IDENTIFIER_TYPES:

@@ -96,7 +96,9 @@ class BoundSource(CatalogSource):
 
     def value_sql(self, text: str, target: SqlType) -> str:
         base = base_and_domain(target)[0]
-        if not is_pseudo(base) and isinstance(self._parsed(text, None)[1][0], syntax.String | syntax.Null):
+        if isinstance(self._parsed(text, None)[1][0], syntax.String | syntax.Null):
+            if is_pseudo(base):
+                return f"{text}::unknown"
             text = f"{text}::{base}"
         return self.expression_sql(text, None)
 
