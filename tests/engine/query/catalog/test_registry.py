@@ -13,10 +13,11 @@ from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FU
 from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext, Module, Registry, RoutineKind
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.txn.sequences import SequenceValues
+from exdbsql.schema.model.domains import FIELD_CHECK
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import INTEGER, TEXT
 
-SYNTAX = {"coalesce", "greatest", "least", "nullif", "grouping"}
+SYNTAX = {FIELD_CHECK, "coalesce", "greatest", "least", "nullif", "grouping"}
 POLYMORPHIC = {"anyarray": "integer[]", "anyelement": "integer", "anyenum": "tone", '"any"': "integer"}
 
 
