@@ -69,7 +69,7 @@ def level_2_feature(text: str, before: Dictionary) -> str | None:
                 return None  # It may become valid before its place in the log.
             raise
         return feature or "this form of the statement"
-    statement = parse_ddl(text, before.types)[0]
+    statement = parse_ddl(text, before.all_types)[0]
     if _reads_converted_column(statement):
         return "USING with a column whose type the same statement changes"
     return "a nested JOIN without parentheses" if _has_nested_join(statement) else None
@@ -94,7 +94,7 @@ def _has_nested_join(statement: DdlStatement) -> bool:
 
 
 def _try(text: str, before: Dictionary) -> None:
-    for step, made in single_steps(before, parse_ddl(text, before.types)[0]):
+    for step, made in single_steps(before, parse_ddl(text, before.all_types)[0]):
         check_expressions(before, made)
         check_using(step, before, made)
         before = made

@@ -21,7 +21,7 @@ from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.sql_types import REAL, TEXT, array_of
 from exdbsql.schema.types.token_reader import TokenReader
-from exdbsql.schema.types.type_names import read_type
+from exdbsql.schema.types.type_names import is_built_in, read_array_suffix, read_type
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,8 +182,18 @@ def _values(session: CommandSession, found: Prepare, arguments: tuple[str, ...])
 
 
 def _parameter_type(reader: TokenReader) -> str:
-    """Consume a column type or one of the types of the system catalogs."""
+    """Consume a column type, a user-defined type or one of the types of the system catalogs."""
     if reader.accept("pg_catalog"):
         reader.expect_symbol(".")
     found = reader.accept_one_of("oid", "name", "regclass", "regtype")
+    first = reader.peek()
+    if (
+        found is None
+        and first is not None
+        and first.value not in ("double", "pg_catalog")
+        and not is_built_in(first.value)
+    ):
+        reader.dotted_name()  # The cast to it resolves the name.
+        read_array_suffix(reader)
+        return reader.slice(first.start, reader.previous_end())
     return str(read_type(reader)) if found is None else found.value

@@ -9,14 +9,16 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.alter_changes import drop_column
 from exdbsql.schema.changes.comment_moves import moved_comments
 from exdbsql.schema.changes.type_rules import check_composite, in_use, with_renamed_casts
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.row_types import find_type, relation_of, row_type_name
-from exdbsql.schema.model.table import Column, CommentKey
+from exdbsql.schema.model.table import Column, CommentKey, View
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.nested_types import (
@@ -47,7 +49,14 @@ def change_attributes(dictionary: "Dictionary", old: SqlType, action: ddl.Change
     check_composite(made, dictionary)
     if made == old and comments == dictionary.comments:
         return dictionary
-    return dictionary.changed(types=dictionary.types.set(old.name, made), comments=comments)
+    views = _with_listed_fields(dictionary, dictionary)
+    return dictionary.changed(types=dictionary.types.set(old.name, made), comments=comments, views=views)
+
+
+def _with_listed_fields(before: "Dictionary", made: "Dictionary") -> PersistentMap[str, View]:
+    """The views of `made`, in which ``(value).*`` is replaced by the fields that it stands for in `before`."""
+    views = [view for name, view in made.views.items() if ").*" in view.query and before.views.get(name) == view]
+    return made.views.updated((v.name, replace(v, query=resolver().resolved_query(v.query, before))) for v in views)
 
 
 def with_attributes(old: SqlType, action: ddl.ChangeAttributes) -> Composite:
@@ -107,6 +116,11 @@ def with_current_types(before: "Dictionary", made: "Dictionary", statement: ddl.
             made = _without_users(before, made, name, cascade=getattr(statement, "cascade", False))
         if isinstance(statement, ddl.AlterTable) and name == statement.name and name not in renames:
             _check_table_change(before, made, name)
+            if (
+                before.structure.entries.get(("type", name))
+                and before.tables[name].columns != made.tables[name].columns
+            ):
+                made = replace(made, views=_with_listed_fields(before, made))
     return replace(_refreshed(before, made, sorted(changed), renames, drops_attributes(statement)), version=version)
 
 

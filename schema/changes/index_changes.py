@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.alter_rules import release_indexes
+from exdbsql.schema.changes.type_rules import require_no_composite
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import CreateIndex, DropIndex
 from exdbsql.schema.model.table_rules import complete_index
@@ -19,6 +20,7 @@ def create_index(dictionary: "Dictionary", stmt: CreateIndex) -> "Dictionary":
     if stmt.if_not_exists and stmt.index.name in taken:
         return dictionary
     index = complete_index(stmt.index, dictionary.table(stmt.index.table), taken)
+    require_no_composite(index.name, dictionary.types)
     return dictionary.changed(indexes=dictionary.indexes.set(index.name, index))
 
 

@@ -46,6 +46,8 @@ def create_type(dictionary: "Dictionary", stmt: CreateType) -> "Dictionary":
     made = stmt.type
     require_new_type(made.name, type_names(dictionary))
     check_composite(made, dictionary)
+    if made.is_composite:
+        require_new_relation(made.name, dictionary.relation_names())
     return dictionary.changed(types=dictionary.types.set(made.name, made))
 
 

@@ -41,7 +41,14 @@ def type_names(dictionary: "Dictionary") -> Container[str]:
 def require_no_such_type(name: str, types: Container[str]) -> None:
     """A relation is not called like a type that CREATE TYPE made (42710); built-in types are in a schema of their own."""
     if name in types:
+        require_no_composite(name, types)
         raise _taken(name)
+
+
+def require_no_composite(name: str, types: Container[str]) -> None:
+    """A composite type is also a relation, so no other relation has its name (42P07)."""
+    if isinstance(types, Mapping) and isinstance(types.get(name), Composite):
+        raise ProgrammingError(f'relation "{name}" already exists', sqlstate=sqlstate.DUPLICATE_TABLE)
 
 
 def _taken(name: str) -> ProgrammingError:

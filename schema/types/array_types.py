@@ -12,7 +12,7 @@ from exdbsql.schema.values.conversion import Conversions, mismatch
 
 
 def array_conversions(name: str, element: Conversions, *, lists_are_elements: bool) -> Conversions:
-    """Behaviour of the array type `name`. With `lists_are_elements` (json, jsonb) a list within a list is a value."""
+    """Behaviour of the array type `name`. With `lists_are_elements` (json, rows) a list within a list is a value."""
     nested = (Array,) if lists_are_elements else (Array, list, tuple)
     coerce_element: Callable[[Any], Any] = element.coerce
 

@@ -250,7 +250,9 @@ class SqlType:
 def _conversions(t: SqlType) -> Conversions:
     if t.element is not None:
         element = Conversions(t.element.exact, t.element._guard, t.element.coerce, t.element.parse, t.element.format)
-        return array_types.array_conversions(t.name, element, lists_are_elements=t.element.is_json)
+        return array_types.array_conversions(
+            t.name, element, lists_are_elements=t.element.is_json or t.element.is_record
+        )
     if t.labels is not None:
         return enum_types.enum_conversions(t.name, t.labels)
     definition = TYPES.by_name.get(t.name)

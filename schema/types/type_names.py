@@ -104,7 +104,7 @@ def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO
         with reader.at(reader.peek() or token):
             name = reader.take()
             found = further.get(name.value) or read_plain_type(reader, name)
-    if not _read_array_suffix(reader):
+    if not read_array_suffix(reader):
         return found
     if isinstance(found, Domain):
         raise reader.not_supported("an array of a domain", at=token, hint="Use a domain over an array.")
@@ -121,7 +121,7 @@ def _read_schema(reader: TokenReader, token: Token) -> str | None:
     return token.value
 
 
-def _read_array_suffix(reader: TokenReader) -> bool:
+def read_array_suffix(reader: TokenReader) -> bool:
     """Consumes ``[]``, ``[3]``, ``[][]``, ``ARRAY``, ``ARRAY[3]``; PostgreSQL ignores the numbers too."""
     found = reader.accept("array")
     while reader.accept_symbol("["):

@@ -48,6 +48,9 @@ LOGGED_BY_THE_RELEASE = [
 LEVEL_2 = [
     'CREATE EXTENSION IF NOT EXISTS "plpgsql"',
     "ALTER TABLE t ADD UNIQUE USING INDEX i",
+    "CREATE TYPE pair AS (a int)",
+    "CREATE TABLE of_rows (r w[])",
+    "ALTER TABLE keyless ADD r w",
     *(
         f"CREATE VIEW expression_{i} AS SELECT {text} AS c FROM w"
         for i, text in enumerate(

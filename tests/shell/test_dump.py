@@ -42,6 +42,11 @@ CREATE LOCAL TABLE hen (id integer PRIMARY KEY, egg integer REFERENCES egg);
 INSERT INTO egg VALUES (1, 1);
 INSERT INTO hen VALUES (1, 1);
 ALTER TABLE egg ADD FOREIGN KEY (hen) REFERENCES hen;
+CREATE TYPE "o'dd.""s".spot AS (z "o'dd.""s".zone[], t text COLLATE "C", e hen);
+CREATE DOMAIN a_spot AS "o'dd.""s".spot CHECK ((VALUE).t <> '');
+CREATE TABLE a_map (s a_spot, p parent[]);
+INSERT INTO a_map VALUES (ROW('{a''b}', E'"\\\n', ROW(1, NULL)), '{(1)}');
+COMMENT ON COLUMN "o'dd.""s".spot.t IS 'attribute';
 CREATE TABLE nothing ();
 INSERT INTO nothing DEFAULT VALUES;
 CREATE VIEW shown WITH (security_barrier) AS SELECT item.id, 'c'::"o'dd.""s".zone FROM "o'dd.""s".item;
@@ -96,7 +101,7 @@ def test_everything_reloads(tmp_path):
     assert "\x01" not in text and "CREATE DISTRIBUTED TABLE child" in text and "CREATE LOCAL TABLE egg" in text
     assert run(tmp_path, "shell", "./source", "-c", ".dump").stdout == text
     original = state(tmp_path / "source")
-    assert state(tmp_path / "copy") == original and len(original[1]) == 8
+    assert state(tmp_path / "copy") == original and len(original[1]) == 9
 
 
 def test_a_named_database_loads_into_another(tmp_path):

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 from itertools import takewhile
 from typing import Any, NamedTuple
 
-from exdbsql.engine.query.binder import rows, structures
+from exdbsql.engine.query.binder import records, rows, structures
 from exdbsql.engine.query.binder.definitions import bound_default
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.jsonb_assignment import assign_member
@@ -24,7 +25,7 @@ from exdbsql.schema.model.table import Column as TableColumn
 from exdbsql.schema.model.table import Identity, Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.composite_types import Composite
-from exdbsql.schema.types.sql_types import INTEGER, SqlType
+from exdbsql.schema.types.sql_types import INTEGER, TEXT, SqlType
 
 
 class Value(NamedTuple):
@@ -34,12 +35,17 @@ class Value(NamedTuple):
     expr: Expr | None
 
 
-def values_of(binder: ExpressionBinder, nodes: Sequence[syntax.Expression]) -> list[Value]:
-    """The values of a row, in which ``t.*`` stands for several."""
-    values = []
+def values_of(
+    binder: ExpressionBinder, nodes: Sequence[syntax.Expression], types: Sequence[SqlType] = ()
+) -> list[Value]:
+    """The values of a row, in which ``t.*`` stands for several. `types` are those of their columns."""
+    values: list[Value] = []
     for node in nodes:
-        exprs = [None] if isinstance(node, syntax.Default) else expanded(binder, node)
-        values += [Value(node, expr) for expr in exprs]
+        if isinstance(node, syntax.Row) and len(values) < len(types):
+            values.append(Value(node, records.value_for(binder, node, types[len(values)])))
+        else:
+            exprs = [None] if isinstance(node, syntax.Default) else expanded(binder, node)
+            values += [Value(node, expr) for expr in exprs]
     return values
 
 
@@ -73,7 +79,12 @@ class InsertedRows:
     def types(self, node: syntax.Node, count: int) -> list[SqlType]:
         """The types that `count` values are converted to."""
         self._check_count(node, count)
-        types = [self._table.columns[position].type for position in self.positions[:count]]
+        return self.all_types[:count]
+
+    @cached_property
+    def all_types(self) -> list[SqlType]:
+        """The type for each of `positions`."""
+        types = [self._table.columns[position].type for position in self.positions]
         for i, column in enumerate(self._columns):
             for step in column.path:
                 if isinstance(step, str):
@@ -118,7 +129,7 @@ def updated_row(binder: ExpressionBinder, assignments: Sequence[syntax.Assignmen
     assert table is not None
     new: list[Expr] = [target.implicit_column(i) for i in range(len(table.columns))]
     for assignment in assignments:
-        for column, value in zip(assignment.columns, _assigned_values(binder, assignment), strict=True):
+        for column, value in zip(assignment.columns, _assigned_values(binder, assignment, table), strict=True):
             if column.path and column.name == target.alias and not table.has_column(column.name):
                 message = "SET requires an unqualified column name"
                 raise context.error(column, message, sqlstate.UNDEFINED_COLUMN, "remove the table name")
@@ -131,12 +142,15 @@ def updated_row(binder: ExpressionBinder, assignments: Sequence[syntax.Assignmen
     return tuple(new)
 
 
-def _assigned_values(binder: ExpressionBinder, node: syntax.Assignment) -> list[Value]:
+def _assigned_values(binder: ExpressionBinder, node: syntax.Assignment, table: Table) -> list[Value]:
     value, count = node.value, len(node.columns)
+    types = [table.column(c.name).type if table.has_column(c.name) and not c.path else TEXT for c in node.columns]
     if node.is_list and isinstance(value, syntax.Row):
-        values = values_of(binder, value.fields)
+        values = values_of(binder, value.fields, types)
     elif count == 1:
-        values = [Value(value, None if isinstance(value, syntax.Default) else binder.bind(value))]
+        values = [
+            Value(value, None if isinstance(value, syntax.Default) else records.value_for(binder, value, types[0]))
+        ]
     elif isinstance(value, syntax.Subquery):
         values = [Value(value, expr) for expr in rows.values(binder, value, count)]
     else:

@@ -134,7 +134,7 @@ class ChangeBinder:
         run = None if has_paths else literal_lists.find_rows(context, node)
         sets = SetCalls(context, context.new_rel()) if len(node.rows) == 1 else None
         binder = ExpressionBinder(context, Scope(context), self.queries, "VALUES", None, sets)
-        rows = [inserted.row(row, values_of(binder, row.fields)) for row in node.rows]
+        rows = [inserted.row(row, values_of(binder, row.fields, inserted.all_types)) for row in node.rows]
         columns = self._columns_of(rows)
         if run is not None:
             return literal_lists.rows(context, run, rows, columns, inserted.positions)

@@ -49,6 +49,10 @@ def _when(changes: ChangeBinder, node: syntax.MergeWhen, scope: Scope) -> MergeW
         return MergeWhen(True, "update", condition, updated_row(binder, node.assignments, changes.target))
     if node.action == "insert":
         rows = InsertedRows(binder, changes.table, node.columns, node.overriding)
-        new = rows.defaults() if node.values is None else rows.row(node.values, values_of(binder, node.values.fields))
+        new = (
+            rows.defaults()
+            if node.values is None
+            else rows.row(node.values, values_of(binder, node.values.fields, rows.all_types))
+        )
         return MergeWhen(False, "insert", condition, tuple(new))
     return MergeWhen(matched, node.action, condition, ())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.binder import rows, texts
+from exdbsql.engine.query.binder import records, rows, texts
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
@@ -52,6 +52,8 @@ def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: 
         return operators.arithmetic(context, node, op, left, right)
     if op == "||":
         return operators.concatenation(context, node, left, right)
+    if op.startswith("*") and op[1:] in operators.COMPARISONS:
+        return records.same_image(context, node, left, right)
     if op in texts.MATCH_OPERATORS:
         return texts.match_operator(context, node, left, right)
     if op in _FUNCTIONS:

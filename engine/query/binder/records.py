@@ -47,13 +47,30 @@ def constructor(binder: ExpressionBinder, node: syntax.Row) -> Expr:
     return of_fields(binder.context, constructor_fields(binder, node))
 
 
-def constructor_fields(binder: ExpressionBinder, node: syntax.Row) -> list[Expr]:
-    """The fields of a row constructor, in which ``t.*`` stands for the columns of t."""
+def constructor_fields(binder: ExpressionBinder, node: syntax.Row, target: SqlType | None = None) -> list[Expr]:
+    """The fields of a row constructor, in which ``t.*`` stands for the columns of t.
+
+    Untyped literals and parameters take their types from the composite type `target`.
+    """
     fields: list[Expr] = []
+    types = dict(enumerate(target.shape.types if isinstance(target, Composite) else ()))
     for part in node.fields:
-        expanded = star_fields(binder, part)
-        fields += [binder.bind(part)] if expanded is None else [expr for _, expr in expanded]
+        expanded, kind = star_fields(binder, part), types.get(len(fields))
+        if expanded is not None:
+            fields += [expr for _, expr in expanded]
+        else:
+            value = value_for(binder, part, kind)
+            fields.append(
+                value if value.type or kind is None else operators.resolved(binder.context, part, value, kind)
+            )
     return fields
+
+
+def value_for(binder: ExpressionBinder, node: syntax.Expression, target: SqlType | None) -> Expr:
+    """An expression that will be converted to `target`. Only a row constructor makes use of that."""
+    if isinstance(node, syntax.Row) and isinstance(target, Composite):
+        return of_fields(binder.context, constructor_fields(binder, node, target))
+    return binder.bind(node)
 
 
 def whole_row(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Expr:
@@ -120,7 +137,10 @@ def star_fields(binder: ExpressionBinder, node: syntax.Expression) -> list[tuple
             record = binder.bind(node.operand)
             if record.type is not None and record.type.is_record and record.type.attributes is None:
                 raise binder.context.error(node, "the fields of this record are not known", sqlstate.WRONG_OBJECT_TYPE)
-            return _fields(binder.context, node, record)
+            fields = _fields(binder.context, node, record)
+            if binder.context.name_log is not None and record.known_type.is_composite:
+                binder.context.name_log.fields[node] = [name for name, _ in fields]
+            return fields
     else:
         source = whole_rows.source_of(binder, node) if isinstance(node, syntax.Star) else None
     if source is None:
@@ -146,6 +166,17 @@ def _fields(context: StatementContext, node: syntax.Node, record: Expr) -> list[
     ]
 
 
+def same_image(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
+    """``left *= right`` or ``left *<> right``. Rows are identical if their texts are, so 1.0 differs from 1.00."""
+    if not all(side.type is not None and side.type.is_record for side in (left, right)):
+        raise operators.no_operator(context, node, node.op, (left, right))
+    if node.op not in ("*=", "*<>"):
+        raise context.unsupported(node, f"the operator {node.op}")
+    operators.check_similar(context, node, left.known_type, right.known_type)
+    texts = (operators.cast(context, node, side, TEXT) for side in (left, right))
+    return operators.comparison(context, node, operators.COMPARISONS[node.op[1:]], *texts)
+
+
 def is_null(record: Expr, negated: bool) -> Expr:
     """``record IS NULL`` holds if all fields are NULL, and IS NOT NULL if none is."""
     label, names = "IS NOT NULL" if negated else "IS NULL", (("test", has_no_nulls if negated else has_only_nulls),)
@@ -168,7 +199,7 @@ def cast(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) -> Expr:
         return only_if(IsNull(BOOLEAN, False, record, True), converted(fields))
 
     if isinstance(node.operand, syntax.Row):
-        return converted(constructor_fields(binder, node.operand))
+        return converted(constructor_fields(binder, node.operand, target))
     value = binder.bind(node.operand)
     if value.type is None or value.type.attributes is None or value.type == target:
         return operators.cast(context, node, value, target)

@@ -101,7 +101,19 @@ def resolved_query(query: str, dictionary: Dictionary) -> str:
             edits[join.end, join.end] = edits.get((join.end, join.end), "") + (
                 f" USING ({quote_names(common)})" if common else " ON true"
             )
-    return canonical_text(replaced(query, edits))
+    text = canonical_text(replaced(query, edits))
+    return _with_listed_fields(_bound(text, _stored(dictionary))) if bound.log.fields else text
+
+
+def _with_listed_fields(bound: _BoundQuery) -> str:
+    """The query with the fields in place of each ``(value).*``, because ALTER TYPE may add or drop some."""
+    edits: _Edits = {}
+    for target in find_all(bound.tree, syntax.Target):
+        written = bound.text[target.start : target.value_end]
+        is_nested = any(start <= target.start < end for start, end in edits)
+        if (names := bound.log.fields.get(target.value)) and written.endswith("*") and not is_nested:
+            edits[target.start, target.end] = ", ".join(written[:-1] + quote_name(name) for name in names)
+    return canonical_text(replaced(bound.text, edits))
 
 
 def used_columns(query: str, dictionary: Dictionary, relation: str) -> set[str]:

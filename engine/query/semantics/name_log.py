@@ -35,6 +35,7 @@ class NameLog:
 
     columns: dict[syntax.ColumnRef, Referent] = field(default_factory=dict)
     stars: dict[syntax.Expression, list[Referent]] = field(default_factory=dict)
+    fields: dict[syntax.Expression, list[str]] = field(default_factory=dict)
     joins: dict[syntax.Join, Sequence[str]] = field(default_factory=dict)
     relations: dict[syntax.TableRef, tuple[str, Source]] = field(default_factory=dict)
     labels: dict[syntax.Target, str] = field(default_factory=dict)

@@ -298,14 +298,14 @@ def operand_types(
     context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr
 ) -> tuple[SqlType, SqlType]:
     """`comparison_types` of two expressions of known type; error 42883 if they cannot be compared."""
-    _check_similar(context, node, left.known_type, right.known_type)
+    check_similar(context, node, left.known_type, right.known_type)
     try:
         return comparison_types(left.known_type, right.known_type)
     except TypeError:
         raise no_operator(context, node, SQL_NAMES.get(op, op), (left, right)) from None
 
 
-def _check_similar(context: StatementContext, node: syntax.Node, left: SqlType, right: SqlType) -> None:
+def check_similar(context: StatementContext, node: syntax.Node, left: SqlType, right: SqlType) -> None:
     """Records are compared as they are, so their fields must need no conversion."""
     first, second = (left.element or left).attributes, (right.element or right).attributes
     if first is None or second is None:
@@ -317,7 +317,7 @@ def _check_similar(context: StatementContext, node: syntax.Node, left: SqlType, 
         are_exact = all(t.is_numeric and not t.is_float for t in (a, b))
         if not (a.name == b.name or are_exact or (a.is_text and b.is_text) or (a.is_float and b.is_float)):
             raise context.error(node, f"cannot compare dissimilar column types {a} and {b}", sqlstate.DATATYPE_MISMATCH)
-        _check_similar(context, node, a, b)
+        check_similar(context, node, a, b)
 
 
 def comparison(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> Expr:
