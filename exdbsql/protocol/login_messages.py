@@ -24,9 +24,9 @@ _MAX_ELEMENTS: Final = 64
 
 
 def hello(client: str, database: str | None, user: str | None, *, tls: bool, has_password: bool) -> list[Any]:
-    """The hello of a client that supports these messages."""
+    """The hello of a client that supports these messages. Without ``records``, a client gets row values as text."""
     kind, fields = messages.hello(client, database, user)
-    return [kind, {**fields, "tls": tls, "mechanisms": [MECHANISM], "has_password": has_password}]
+    return [kind, {**fields, "tls": tls, "mechanisms": [MECHANISM], "has_password": has_password, "records": True}]
 
 
 def check_hello(message: list[Any]) -> dict[str, Any]:

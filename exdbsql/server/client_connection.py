@@ -28,13 +28,14 @@ _ALIVE: Final = messages.encode(messages.ALIVE)
 class ClientConnection(ScheduledConnection[Request]):
     """One client connection. Runs in the event loop's thread."""
 
-    def __init__(self, service: "SqlService", session: Session) -> None:
+    def __init__(self, service: "SqlService", session: Session, *, has_records: bool = True) -> None:
         super().__init__(service)
         self._reader = FrameReader(service.frame_limit)
         replication = service.database.replication
         self._names = None if replication is None else commit_ids.new_session()
         self._database_name = session.database_name
         self._handler = RequestHandler(session, service.frame_limit, self._names, replication)
+        self._handler.has_records = has_records
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send the welcome."""

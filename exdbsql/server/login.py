@@ -233,4 +233,5 @@ class Login(asyncio.Protocol):
             for step in (attempt.challenge, attempt.verify):
                 self._send(login_messages.sasl(step(login_messages.check_sasl((yield from self._receive())))))
             role = attempt.role
-        self.admit(ClientConnection(self.service, self.open_session(hello.get("database"), role)))
+        session = self.open_session(hello.get("database"), role)
+        self.admit(ClientConnection(self.service, session, has_records=bool(hello.get("records"))))

@@ -53,6 +53,8 @@ class RequestHandler:
     ) -> None:
         self.session = session
         self.ending: Error | None = None
+        self.has_records = True
+        """Whether the client can decode row values. Otherwise it gets their text."""
         self._policy = ExecutorPolicy(session)
         self._names = names
         self._replication = replication
@@ -140,7 +142,9 @@ class RequestHandler:
             else:
                 alone = self._alone
                 state = session.transaction_state if self._replication is None else self._state()
-                body = codec.pack_for_client((request_id, pack_shape(shape), count if rows is None else rows, state))
+                body = codec.pack_for_client(
+                    (request_id, pack_shape(shape), count if rows is None else rows, state), self.has_records
+                )
                 if len(body) <= limit:
                     return LENGTH.pack(len(body)) + body
                 self._alone = alone  # the client has not received the new prefix
@@ -334,8 +338,8 @@ class RequestHandler:
             if len(part) > 1 and not rows_fit(part, room):  # rows that share a value take far more when packed
                 wanted = len(part) // 2
                 continue
-            is_columnar = page_rows < 0 and suits_columns(part)
-            page = pack_columns(part) if is_columnar else codec.pack_for_client(part)
+            is_columnar, records = page_rows < 0 and suits_columns(part), self.has_records
+            page = pack_columns(part, has_records=records) if is_columnar else codec.pack_for_client(part, records)
             if len(page) <= limit:
                 return [page] if is_columnar else page, start + len(part)
             if wanted == 1:

@@ -41,6 +41,7 @@ from exdbsql.schema.base.packers import Packers
 from exdbsql.schema.errors import DatabaseError, DataError, InternalError, ProtocolError
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
+from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue
@@ -102,10 +103,10 @@ def pack(obj: object) -> bytes:
         raise InternalError(f"cannot pack this value: {problem}") from problem
 
 
-def pack_for_client(obj: object) -> bytes:
-    """Like `pack`, but a composite value is a plain record, which every client can decode."""
+def pack_for_client(obj: object, has_records: bool = True) -> bytes:
+    """Like `pack`, but a composite value is a plain record. Without `has_records`, every record is its text."""
     try:
-        return _client_packers.pack(obj)
+        return (_client_packers if has_records else _text_record_packers).pack(obj)
     except (TypeError, ValueError, OverflowError, BufferError) as problem:
         raise InternalError(f"cannot pack this value: {problem}") from problem
 
@@ -228,6 +229,12 @@ def _extend_for_client(value: object) -> Any:
     return _extend(value)
 
 
+def _extend_with_text_records(value: object) -> Any:
+    if isinstance(value, Array):
+        return _extension(ARRAY, pack_for_client(value.elements, False))
+    return value_to_text(value) if type(value) is Record else _extend(value)
+
+
 @lru_cache(256)
 def _packed_type(composite: Composite) -> bytes:
     return pack(structure_to_wire(composite))
@@ -301,6 +308,7 @@ def _restore_enum_value(data: bytes) -> EnumValue:
 
 _packers: Final = Packers(default=_extend, unicode_errors="surrogatepass")
 _client_packers: Final = Packers(default=_extend_for_client, unicode_errors="surrogatepass")
+_text_record_packers: Final = Packers(default=_extend_with_text_records, unicode_errors="surrogatepass")
 
 _RESTORERS: Final = {
     DECIMAL: _restore_decimal,

@@ -23,6 +23,13 @@ with exdbsql.connect(*sys.argv[1:]) as con:
         print(cursor.description, cursor.fetchall())
     con.execute("DROP TABLE sample")
 """
+RECORDS = """
+import sys, exdbsql
+with exdbsql.connect(*sys.argv[1:]) as con:
+    con.execute("CREATE TEMP TABLE pair AS SELECT 1 AS a, 'b c' AS b")
+    for count in (1, 500):
+        print({(p, tuple(a)) for p, a in con.execute("SELECT pair, ARRAY[ROW(a)] FROM pair, generate_series(1, ?)", [count])})
+"""
 
 
 def run_current(*arguments):
@@ -40,5 +47,6 @@ def test_clients_of_both_versions(tmp_path):
         assert run_current(f"exdb://127.0.0.1:{port}") == embedded
         cluster.upgrade_together()
         assert released.run(CLIENT, f"exdb://127.0.0.1:{port}") == embedded
+        assert released.run(RECORDS, f"exdb://127.0.0.1:{port}") == "{('(1,\"b c\")', ('(1)',))}\n" * 2
     finally:
         cluster.stop()

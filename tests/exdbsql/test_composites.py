@@ -165,3 +165,24 @@ def test_a_view_keeps_the_fields_that_it_was_created_with(con):
         with pytest.raises(exdbsql.ProgrammingError, match='column "a"'):
             con.execute(f"ALTER TYPE pair {change}")
     assert [column[0] for column in con.execute("SELECT * FROM v").description] == ["a", "b"]
+
+
+def test_values_of_an_earlier_definition_are_not_stored(database):
+    with closing(database.connect()) as one, closing(database.connect()) as other:
+        run(one, "CREATE TYPE pair AS (a int)", "CREATE TABLE kept (p pair)")
+        run(other, "CREATE TEMP TABLE own AS SELECT ROW(1)::pair AS p")
+        one.execute("ALTER TYPE pair ADD ATTRIBUTE b int")
+        with pytest.raises(exdbsql.ProgrammingError, match="cannot cast type record to pair"):
+            other.execute("INSERT INTO kept SELECT p FROM own")
+
+
+@pytest.mark.parametrize("use", ["CREATE TABLE late (s sale)", "CREATE TYPE late AS (i item)"])
+@pytest.mark.parametrize("is_use_first", [False, True])
+def test_a_new_use_conflicts_with_a_concurrent_change(nodes, use, is_use_first):
+    first, second = (node.connect() for node in nodes[:2])
+    with_item(first)
+    statements = [use, "ALTER TYPE part ADD ATTRIBUTE note text"][:: 1 if is_use_first else -1]
+    run(second, "BEGIN", statements[1])
+    first.execute(statements[0])
+    with pytest.raises(exdbsql.ConflictError):
+        second.execute("COMMIT")

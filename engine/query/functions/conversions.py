@@ -237,6 +237,9 @@ def without_padding(expr: Expr) -> Expr:
 
 def apply_modifiers(expr: Expr, target: SqlType, *, explicit: bool) -> Expr:
     """`expr`, already of the kind of `target`, fitted to its length, precision and scale."""
+    if (target.element or target).is_composite and expr.type != target:
+        # The temporary table of another session keeps the old definition of an altered type.
+        return Call(target, expr.nullable, "cast", "to_row({0})", (expr,), names=(("to_row", target.coerce),))
     if target == target.unconstrained:
         return expr if expr.type == target else retyped(expr, target)
     if isinstance(expr, Const) and expr.value is None:
