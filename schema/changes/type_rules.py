@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.canonical import with_renamed_type
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.queries import types_in_query
@@ -88,7 +88,10 @@ def _require_storable(declared: SqlType, owner: str, dictionary: "Dictionary") -
             if one.source == "view" or (one.source == "table" and (table is None or table.query is not None)):
                 hint = "A column can have the row type of a table, if both tables are permanent or both are temporary."
                 raise NotSupportedError(f'a column of the row type of "{name}" is not supported', hint=hint)
-        if find_type(dictionary, one.name) != one:
+        found = find_type(dictionary, one.name)
+        if found is not None and found != one and one.is_composite:
+            raise ConflictError(f'type "{name}" was changed after the statement was read', hint="Run it again.")
+        if found != one:
             raise type_missing(one.name, dictionary.types)
 
 

@@ -16,7 +16,7 @@ from exdbsql.schema.types.nested_types import has_field_domains
 
 VALUE: Final = "value"
 """The name of the tested value in a domain's constraints."""
-FIELD_CHECK: Final = "domains of fields"
+FIELD_CHECK: Final = "exdbsql_check_fields"
 """The function that checks the fields of a composite value against their domains. It returns true or fails."""
 
 _over_column: Final = text_cache(1024)(with_renamed_column)
@@ -31,7 +31,7 @@ def expanded(table: Table) -> Table:
         for check in column.domain.checks
     )
     of_fields = (
-        Check(FIELD_CHECK, f'"{FIELD_CHECK}"({quote_name(c.name)})') for c in table.columns if has_field_domains(c.type)
+        Check(FIELD_CHECK, f"{FIELD_CHECK}({quote_name(c.name)})") for c in table.columns if has_field_domains(c.type)
     )
     inherited += tuple(check for check in of_fields if check not in table.checks)
     columns = tuple(map(expanded_column, table.columns))

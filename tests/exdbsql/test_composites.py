@@ -176,13 +176,20 @@ def test_values_of_an_earlier_definition_are_not_stored(database):
             other.execute("INSERT INTO kept SELECT p FROM own")
 
 
-@pytest.mark.parametrize("use", ["CREATE TABLE late (s sale)", "CREATE TYPE late AS (i item)"])
+@pytest.mark.parametrize("use", ["CREATE TABLE late AS SELECT sale FROM sale", "CREATE TYPE late AS (i item)"])
 @pytest.mark.parametrize("is_use_first", [False, True])
-def test_a_new_use_conflicts_with_a_concurrent_change(nodes, use, is_use_first):
+def test_a_new_use_beside_a_concurrent_change(nodes, use, is_use_first):
     first, second = (node.connect() for node in nodes[:2])
     with_item(first)
     statements = [use, "ALTER TYPE part ADD ATTRIBUTE note text"][:: 1 if is_use_first else -1]
     run(second, "BEGIN", statements[1])
     first.execute(statements[0])
-    with pytest.raises(exdbsql.ConflictError):
+    try:
         second.execute("COMMIT")
+    except exdbsql.ConflictError:
+        second.execute(statements[1])
+    value = (
+        "late FROM late" if "TABLE" in use else """json_populate_record(NULL::late, '{"i": {"parts": [{}]}}') AS late"""
+    )
+    for con in (first, second):
+        assert '"note":null' in con.execute(f"SELECT to_json(late)::text FROM (SELECT {value}) s").fetchone()[0]
