@@ -1,4 +1,4 @@
-"""The parts of DDL on routines and triggers that need the session: settings, and the checks of bodies and conditions.
+"""The parts of DDL on routines and triggers that need the session: settings, checks of code, and notices.
 
 Only the origin of a statement runs them.
 """
@@ -13,12 +13,25 @@ from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.query.binder.triggers import bound_condition
 from exdbsql.engine.query.definitions.routine_resolution import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
+from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, schema_of, split_name, without_prefixes
 from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import completed
+from exdbsql.schema.changes.routine_uses import all_uses, described
 from exdbsql.schema.errors import Error, NotSupportedError
-from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, CreateTrigger, DdlStatement, SettingChange
-from exdbsql.schema.model.routine_types import user_type_name
+from exdbsql.schema.model.ddl_statements import (
+    AlterRoutine,
+    CreateRoutine,
+    CreateTrigger,
+    DdlStatement,
+    DropRoutine,
+    DropTrigger,
+    SettingChange,
+)
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.routine_lookup import matching, missing_type, written_name
+from exdbsql.schema.model.routine_types import shown_type, user_type_name
+from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.search_path import Names, split_identifiers
 
 
@@ -78,3 +91,37 @@ def _without_position() -> Iterator[None]:
     except Error as error:
         error.position = error.statement = None
         raise
+
+
+def routine_notices(statement: DdlStatement, before: Dictionary) -> Iterator[Notice]:
+    """The notices of a DROP that has succeeded: what was absent, and what has gone with the routines."""
+    if isinstance(statement, DropTrigger):
+        name = statement.relation.removeprefix(f"{TEMPORARY_SCHEMA}.")
+        if name not in before.relation_names():
+            yield _skipped(f'relation "{name}"')
+        elif all(one.name != statement.name for one in before.triggers.get(name, ())):
+            yield _skipped(f'trigger "{statement.name}" for relation "{name}"')
+    if not isinstance(statement, DropRoutine):
+        return
+    yield from (_skipped(_absent(before, name)) for name in statement.names if not matching(before, name))
+    gone = [one for name in statement.names for one in matching(before, name)] if statement.cascade else []
+    uses = dict.fromkeys(described(before, use) for use in all_uses(before, gone) if use.owner not in gone)
+    lines = [without_prefixes(f"drop cascades to {use}") for use in uses]
+    if len(lines) > 1:
+        yield Notice(f"NOTICE: drop cascades to {len(lines)} other objects", detail="\n".join(lines))
+    elif lines:
+        yield Notice(f"NOTICE: {lines[0]}")
+
+
+def _absent(dictionary: Dictionary, name: RoutineName) -> str:
+    _, schema, _ = split_name(name.name)
+    if schema != TEMPORARY_SCHEMA and schema_of(name.name) not in dictionary.schemas:
+        return f'schema "{schema}"'
+    types = [one.type for one in name.arguments or () if one.mode != "out"]
+    if missing := next(filter(None, (missing_type(dictionary, one) for one in types)), None):
+        return f'type "{missing}"'
+    return f"{name.kind} {written_name(name.name)}({','.join(map(shown_type, types))})"
+
+
+def _skipped(what: str) -> Notice:
+    return Notice(without_prefixes(f"NOTICE: {what} does not exist, skipping"))

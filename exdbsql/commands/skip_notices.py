@@ -2,6 +2,7 @@
 
 from collections.abc import Container, Iterable, Iterator, Sequence
 
+from exdbsql.commands.routine_ddl import routine_notices
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import bare_name, without_prefixes
@@ -13,6 +14,7 @@ from exdbsql.schema.model.table import Table
 
 def skip_notices(statement: ddl.DdlStatement, before: Dictionary, after: Dictionary) -> Iterator[Notice]:
     """The notices of a statement that has succeeded, given the session's definitions before and after it."""
+    yield from routine_notices(statement, before)
     match statement:
         case ddl.CreateTable(table=table, if_not_exists=True):
             yield from _existing_relation(table.name, before, after)

@@ -13,12 +13,15 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_text
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.tokens import TokenKind, tokenize
+from exdbsql.schema.changes.routine_uses import entries_with
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.ddl_statements import RenameLabel
+from exdbsql.schema.model.parts import with_entries
 from exdbsql.schema.model.queries import parse_stored_query
 from exdbsql.schema.model.references import replaced
+from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.model.table import Column, IndexDef, Table, View
 from exdbsql.schema.sqlstate import INVALID_TEXT_REPRESENTATION
 from exdbsql.schema.syntax import nodes
@@ -40,14 +43,20 @@ class LabelLiterals:
         self._before, self._with_both, self._type_name, self._action = before, with_both, type_name, action
 
     def rewritten(self) -> "Dictionary":
-        """`before` with rewritten tables, indexes and views."""
+        """`before` with rewritten tables, indexes, views, routines and triggers."""
         before, type_name = self._before, self._type_name
         users = {key for part, key in before.dependents(("type", type_name)) if part in ("tables", "views", "indexes")}
         tables = {name for name in users if name in before.tables}
         indexes = {name for name in users if name in before.indexes}
         indexes.update(index.name for name in tables for index in before.indexes_of(name))
         views = {name for name in users | views_reading(before, users) if name in before.views}
-        return before.changed(
+        terms = [("type", type_name), *(("columns", name) for name in (*tables, *views))]
+        code = {
+            (part, key): with_texts(part, value, self._code)
+            for part, key, value in entries_with(before, *terms)
+            if part in ("routines", "triggers")
+        }
+        return replace(before, **with_entries(before, code)).changed(
             tables=before.tables.updated((name, self._table(before.tables[name])) for name in sorted(tables)),
             indexes=before.indexes.updated((name, self._index(before.indexes[name])) for name in sorted(indexes)),
             views=before.views.updated((name, self._view(before.views[name])) for name in sorted(views)),
@@ -71,14 +80,22 @@ class LabelLiterals:
     def _view(self, view: View) -> View:
         return replace(view, query=self._text(view.query, parse_stored_query(view.query), resolver().resolved_query))
 
+    def _code(self, stored: StoredText) -> str:
+        def bind(text: str, dictionary: "Dictionary") -> None:
+            resolver().called_routines(stored._replace(text=text), dictionary)
+
+        return self._text(stored.text, None, bind)
+
     def _expression(self, expression: str, table: str, column: str | None = None) -> str:
         def bind(text: str, dictionary: "Dictionary") -> None:
             resolver().bind_expression(text, dictionary, dictionary.table(table), column)
 
         return self._text(expression, bind_stored(parse_expression, expression), bind)
 
-    def _text(self, text: str, tree: nodes.Node, bind: _Bind) -> str:
-        casts = (cast for cast in find_all(tree, nodes.Cast) if cast.type.parts[-1] == self._type_name)
+    def _text(self, text: str, tree: nodes.Node | None, bind: _Bind) -> str:
+        casts = (
+            cast for cast in (find_all(tree, nodes.Cast) if tree else ()) if cast.type.parts[-1] == self._type_name
+        )
         elements = {element.start for cast in casts for element in _string_elements(cast.operand)}
         edits: dict[tuple[int, int], str] = {}
         for token in tokenize(text):

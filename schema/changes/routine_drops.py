@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.routine_entries import current, with_routines, with_triggers
-from exdbsql.schema.changes.routine_uses import Use, described, uses_of
+from exdbsql.schema.changes.routine_uses import Use, all_uses, described, uses_of
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ROUTINE_KINDS, ObjectKey
@@ -24,14 +24,11 @@ def without_routines(dictionary: "Dictionary", routines: Iterable[Routine], *, c
     gone = list(dict.fromkeys(filter(None, (current(dictionary, one) for one in routines))))
     if not gone:
         return dictionary
-    uses = {f"function {one}": [use for use in uses_of(dictionary, one) if use.owner not in gone] for one in gone}
     if not cascade:
+        uses = {f"function {one}": [use for use in uses_of(dictionary, one) if use.owner not in gone] for one in gone}
         require_unused(dictionary, uses)
-    others = [use for of in uses.values() for use in of]
-    for use in others:
-        if isinstance(use.owner, Routine) and use.owner not in gone:
-            gone.append(use.owner)
-            others += uses_of(dictionary, use.owner)
+    others = all_uses(dictionary, gone) if cascade else []
+    gone += [use.owner for use in others if isinstance(use.owner, Routine)]
     # The routines go last, because the remaining views must bind while a table loses a column.
     dictionary = without_uses(dictionary, [use for use in others if not isinstance(use.owner, Routine)])
     return with_routines(dictionary, dict.fromkeys(filter(None, (current(dictionary, one) for one in gone))))

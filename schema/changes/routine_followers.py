@@ -11,10 +11,12 @@ from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
 from exdbsql.schema.changes.routine_renames import with_followed_names, with_values
 from exdbsql.schema.changes.routine_uses import Use, database_of, described, entries_with
-from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
+from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.references import code_references, replaced
 from exdbsql.schema.model.routine_types import user_type_name
@@ -54,7 +56,31 @@ def with_followers(before: "Dictionary", after: "Dictionary", statement: ddl.Ddl
         for name in sorted(former.changed_keys(kept)):
             if name not in kept and name not in relations and name not in types:
                 made = _after_drop(before, made, part[:-1], name, cascade=cascade)
+    if not cascade:
+        _require_valid_texts(before, made)
     return replace(made, version=after.version)
+
+
+def _require_valid_texts(before: "Dictionary", made: "Dictionary") -> None:
+    """Raise 0A000 if a changed relation or type breaks a body or a condition in a way that no rewriting has mended."""
+    parts = [(getattr(before, part), getattr(made, part)) for part in ("tables", "views", "types")]
+    changed = [name for old, new in parts for name in old.changed_keys(new) if name in old and name in new]
+    for part, key, value in entries_with(made, *((word, name) for name in changed for word in ("columns", "type"))):
+        for text in texts_of(part, value) if part in ("routines", "triggers") else ():
+            error = _binding_error(made, text)
+            if error and not any(
+                _binding_error(before, one) for one in texts_of(part, value_of(before, part, key) or ())
+            ):
+                message = f"cannot make this change while {described(before, Use(text.owner))} depends on the object"
+                raise NotSupportedError(message, detail=error.message, hint="Drop the dependent object first.")
+
+
+def _binding_error(dictionary: "Dictionary", text: StoredText) -> Error | None:
+    try:
+        resolver().called_routines(text, dictionary)
+    except Error as error:
+        return error
+    return None
 
 
 def _applies(before: "Dictionary", name: str, owner: Any) -> bool:
@@ -104,7 +130,7 @@ def _after_column_changes(
 
 
 class _Mention(NamedTuple):
-    """A name that may mean a column. It is certain unless an argument or another relation has that name too."""
+    """A name that may mean a column. It is certain unless another relation has that name too."""
 
     token: Token
     is_certain: bool
@@ -112,7 +138,7 @@ class _Mention(NamedTuple):
 
 def _column_uses(before: "Dictionary", made: "Dictionary", relation: str, column: str) -> Iterator[Use]:
     yield from (Use(one) for one in made.triggers.get(relation, ()) if column in one.columns)
-    for part, _, value in entries_with(made, ("columns", relation)):
+    for part, _, value in entries_with(made, ("columns", relation), ("type", relation)):
         for text in texts_of(part, value) if part in ("routines", "triggers") else ():
             if any(_mentions(before, text, relation, column)):
                 yield Use(text.owner)
@@ -122,9 +148,11 @@ def _mentions(before: "Dictionary", text: StoredText, relation: str, column: str
     if not _applies(before, relation, text.owner):
         return
     if text.place == "condition":
-        yield from _named(tokenize(text.text), column, {"old", "new"}, is_unique=False)
+        yield from _named(tokenize(text.text), column, {"old", "new"}, is_unique=None)
         return
     names, tokens = _names(before, text), tokenize(text.text)
+    inputs = enumerate(text.owner.inputs, 1)
+    rows = {name for at, one in inputs if user_type_name(one.type) == relation for name in (one.name, f"${at}")}
     statements = list(trees(text.text))
     ends = [offset for offset, _ in statements[1:]] + [len(text.text)]
     for (start, tree), end in zip(statements, ends, strict=True):
@@ -132,11 +160,12 @@ def _mentions(before: "Dictionary", text: StoredText, relation: str, column: str
         aliases = {(t.alias and t.alias.name) or bare_name(name) for t, name in tables.items() if name == relation}
         others = [before.tables.get(name) for name in tables.values() if name != relation]
         is_unique = not any(other is None or other.has_column(column) for other in others)
-        if aliases:
-            yield from _named([one for one in tokens if start <= one.start < end], column, aliases, is_unique=is_unique)
+        own = [one for one in tokens if start <= one.start < end]
+        yield from _named(own, column, aliases | rows, is_unique=is_unique if aliases else None)
 
 
-def _named(tokens: list[Token], column: str, qualifiers: set[str], *, is_unique: bool) -> Iterator[_Mention]:
+def _named(tokens: list[Token], column: str, qualifiers: set[str], *, is_unique: bool | None) -> Iterator[_Mention]:
+    """`is_unique` is None if an unqualified name cannot mean the column."""
     for i, token in enumerate(tokens):
         if token.value != column or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
             continue
@@ -144,13 +173,16 @@ def _named(tokens: list[Token], column: str, qualifiers: set[str], *, is_unique:
             continue
         previous = tokens[max(i - 1, 0)]
         if previous.is_symbol("."):
-            yield from [_Mention(token, True)] * (tokens[i - 2].value in qualifiers)
-        elif not (previous.is_symbol("::") or previous.is_word("into", "update", "join", "from")):
+            qualifier = tokens[i - 3 if tokens[i - 2].is_symbol(")") else i - 2]
+            yield from [_Mention(token, True)] * (qualifier.value in qualifiers)
+        elif is_unique is not None and not (
+            previous.is_symbol("::") or previous.is_word("into", "update", "join", "from")
+        ):
             yield _Mention(token, is_unique)
 
 
 def _with_renamed_column(before: "Dictionary", made: "Dictionary", relation: str, old: str, new: str) -> "Dictionary":
-    for part, key, value in entries_with(made, ("columns", relation)):
+    for part, key, value in entries_with(made, ("columns", relation), ("type", relation)):
         if part == "triggers":
             value = tuple(replace(one, columns=tuple(new if c == old else c for c in one.columns)) for one in value)
         if part in ("routines", "triggers"):

@@ -98,3 +98,13 @@ def uses_of(dictionary: "Dictionary", routine: Routine) -> Iterator[Use]:
             if any(routine in found for found in called(dictionary, text, (routine.name,)).values()):
                 is_whole = isinstance(text.owner, Routine | Trigger)
                 yield Use(text.owner) if is_whole else Use(text.owner, text.place, text.member)
+
+
+def all_uses(dictionary: "Dictionary", routines: Collection[Routine]) -> list[Use]:
+    """The objects that depend on the routines, directly or through other routines."""
+    seen, found = set(routines), [use for one in routines for use in uses_of(dictionary, one)]
+    for use in found:
+        if isinstance(use.owner, Routine) and use.owner not in seen:
+            seen.add(use.owner)
+            found += uses_of(dictionary, use.owner)
+    return found

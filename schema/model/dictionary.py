@@ -343,7 +343,12 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     terms = {} if for_client else dictionary.references.terms
     references = [[*entry, list(map(list, named))] for entry, named in sorted(terms.items())]
     code = {part: sorted(getattr(dictionary, part).items()) for part in _CODE}
+    # Released clients cannot read this field in a table.
+    unenforced = {
+        name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
+    }
     return {
+        **({"unenforced": sorted(unenforced)} if unenforced else {}),
         **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
         **({"references": references} if references else {}),
         **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
@@ -352,7 +357,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
         "version": dictionary.version,
         "next_table_id": dictionary.next_table_id,
         "types": [type_to_wire(made) for _, made in sorted(dictionary.types.items())],
-        "tables": [table_to_wire(table) for _, table in sorted(dictionary.tables.items())],
+        "tables": [table_to_wire(table) for _, table in sorted(dictionary.tables.updated(unenforced).items())],
         "indexes": [index_to_wire(index) for _, index in sorted(dictionary.indexes.items())],
         "sequences": [sequence_to_wire(made) for _, made in sorted(dictionary.sequences.items())],
         "views": [view_to_wire(view) for _, view in sorted(dictionary.views.items())],
@@ -365,6 +370,8 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
     try:
         types = {one.name: one for one in map(type_from_wire, packed["types"])}
         tables = [table_from_wire(table, types) for table in packed["tables"]]
+        unenforced = set(packed.get("unenforced", ()))
+        tables = [replace(one, enforces_references=False) if one.name in unenforced else one for one in tables]
         indexes = [index_from_wire(index) for index in packed["indexes"]]
         sequences = [sequence_from_wire(one) for one in packed["sequences"]]
         views = [view_from_wire(view) for view in packed["views"]]

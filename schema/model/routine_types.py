@@ -6,13 +6,14 @@ from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.base.tokens import TokenKind, tokenize
+from exdbsql.schema.types.pseudo_types import OBJECT_IDENTIFIERS
 from exdbsql.schema.types.type_names import is_built_in
 
 SIMPLE_POLYMORPHIC: Final = ("anyelement", "anyarray", "anynonarray", "anyenum")
 COMPATIBLE_POLYMORPHIC: Final = ("anycompatible", "anycompatiblearray", "anycompatiblenonarray")
 POLYMORPHIC: Final = SIMPLE_POLYMORPHIC + COMPATIBLE_POLYMORPHIC
 PSEUDO_TYPES: Final = (*POLYMORPHIC, "void", "record", "trigger", "any", "cstring", "internal", "event_trigger")
-UNRESERVED_TYPES: Final = (*PSEUDO_TYPES, "refcursor")
+UNRESERVED_TYPES: Final = (*PSEUDO_TYPES, "refcursor", *OBJECT_IDENTIFIERS)
 """The built-in types whose names a user-defined type may have too."""
 
 

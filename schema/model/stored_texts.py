@@ -16,7 +16,7 @@ class StoredText(NamedTuple):
     Attributes:
         place: default, generated, check, query, index, domain default, domain check, argument, body or condition.
         owner: the table, view, index, domain, routine or trigger.
-        member: the name of the column or constraint, if any.
+        member: the name of the column or constraint, or the position of the argument.
     """
 
     text: str
@@ -77,7 +77,10 @@ def _table(table: Table, new: Callable[..., Any]) -> Table:
 
 def _routines(overloads: tuple[Routine, ...], new: Callable[..., Any]) -> Iterator[Routine]:
     for routine in overloads:
-        arguments = tuple(replace(a, default=new(a.default, "argument", owner=routine)) for a in routine.arguments)
+        arguments = tuple(
+            replace(one, default=new(one.default, "argument", str(at), routine))
+            for at, one in enumerate(routine.arguments)
+        )
         body = routine.body if routine.body_form == "string" else new(routine.body, "body", owner=routine)
         yield replace(routine, arguments=arguments, body=body)
 

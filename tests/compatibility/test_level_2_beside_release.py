@@ -48,6 +48,10 @@ LOGGED_BY_THE_RELEASE = [
 LEVEL_2 = [
     'CREATE EXTENSION IF NOT EXISTS "plpgsql"',
     "ALTER TABLE t ADD UNIQUE USING INDEX i",
+    "CREATE FUNCTION f() RETURNS int RETURN 1",
+    "CREATE TRIGGER same BEFORE UPDATE ON w FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()",
+    "ALTER TABLE w DISABLE TRIGGER ALL",
+    "DROP EXTENSION IF EXISTS hstore",
     *(
         f"CREATE VIEW expression_{i} AS SELECT {text} AS c FROM w"
         for i, text in enumerate(

@@ -23,6 +23,12 @@ STATEMENTS = [
     "CREATE VIEW w AS SELECT id, n FROM m",
     "CREATE MATERIALIZED VIEW x AS SELECT id FROM w",
     "SELECT * FROM w",
+    "CREATE FUNCTION f(r m) RETURNS int RETURN r.id",
+    "CREATE FUNCTION g() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'",
+    "CREATE TRIGGER changed BEFORE UPDATE OF n ON m FOR EACH ROW EXECUTE FUNCTION g()",
+    "ALTER FUNCTION g RENAME TO h",
+    "CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1",
+    "DROP FUNCTION pg_temp.f",
     "COMMENT ON COLUMN m.n IS 'n'",
     "ALTER TABLE m RENAME n TO amount",
     "ALTER TABLE m ALTER p TYPE bigint",
@@ -42,6 +48,7 @@ STATEMENTS = [
     "ALTER SCHEMA s RENAME TO gone",
     "DROP SCHEMA gone CASCADE",
     "DROP TYPE temper",
+    "DROP FUNCTION h",
     "DROP ROLE bob",
 ]
 
@@ -51,6 +58,9 @@ def schema(tables):
     for n in range(2, tables):
         yield f"CREATE TABLE t{n} (id serial PRIMARY KEY, p int REFERENCES t0); CREATE INDEX ON t{n} (p)"
         yield f"CREATE VIEW v{n} AS SELECT id FROM t{n}; COMMENT ON TABLE t{n} IS 'table'"
+    for n in range(2, tables, 2):
+        yield f"CREATE FUNCTION f{n}() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'"
+        yield f"CREATE TRIGGER changed BEFORE UPDATE ON t{n} EXECUTE FUNCTION f{n}()"
 
 
 @pytest.fixture(scope="module")

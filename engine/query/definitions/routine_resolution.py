@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from exdbsql.engine.query.bind_statement import result_columns
 from exdbsql.engine.query.binder.definitions import new_expression, stored_expression
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.query import QueryBinder
@@ -16,7 +17,7 @@ from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.statements import split_statements
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import as_table
 from exdbsql.schema.model.expressions import row_references
@@ -45,7 +46,7 @@ def called_routines(stored: StoredText, dictionary: Dictionary) -> dict[int, Rou
 
 
 def _bound(stored: StoredText, dictionary: Dictionary) -> Iterator[tuple[int, syntax.Node, StatementContext]]:
-    text, place, owner, _ = stored
+    text, place, owner, member = stored
     if place in ("query", "body"):
         prefix = _SELECT * (place == "body" and owner.body_form == "return")
         for sql, offset in split_statements(prefix + text):
@@ -56,14 +57,14 @@ def _bound(stored: StoredText, dictionary: Dictionary) -> Iterator[tuple[int, sy
         text = replaced(text, {(start, start + 4): " " * 4 for start in rows})
     name = owner.relation if place == "condition" else owner.table if place == "index" else owner.name
     table = as_table(owner) if place.startswith("domain") else dictionary.tables.get(name)
-    context, node, _ = stored_expression(text, dictionary, table, 1, "a definition")
+    context, node, value = stored_expression(text, dictionary, table, 1, "a definition")
+    if place == "argument" and (kind := owner.arguments[int(member)].type) not in POLYMORPHIC:
+        assigned(context, node, value, base_and_domain(routine_type(dictionary, kind))[0], "")
     yield -len(_SELECT), node, context
 
 
 def _bound_query(sql: str, dictionary: Dictionary, routine: Routine | None) -> tuple[syntax.Node, StatementContext]:
     parsed = parse_statement(sql, in_routine=routine is not None)
-    if not isinstance(parsed.tree, syntax.Query):
-        raise NotSupportedError("a change cannot be bound without its table")
     if routine is None:
         context = StatementContext.of(parsed, dictionary, ())
     else:
@@ -72,7 +73,7 @@ def _bound_query(sql: str, dictionary: Dictionary, routine: Routine | None) -> t
         variables = VariableUses(SqlArguments(typed_call(dictionary, routine, types)))
         context = StatementContext.in_routine(parsed, Names(dictionary, STORED_PATH), variables)
     context.only_checks = True
-    QueryBinder(context).bind(parsed.tree, None)
+    result_columns(parsed.tree, context)
     return parsed.tree, context
 
 

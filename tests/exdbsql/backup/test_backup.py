@@ -30,6 +30,8 @@ EVERYTHING = [
     "CREATE ROLE clerk LOGIN PASSWORD 'secret'",
     "GRANT SELECT ON sale TO clerk",
     "COMMENT ON TABLE sale IS 'it''s sold'",
+    "CREATE FUNCTION shop.twice(a int) RETURNS int RETURN a * 2",
+    "CREATE TRIGGER same BEFORE UPDATE ON sale FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()",
     "CREATE DATABASE other",
     "CREATE TEMPORARY TABLE fleeting (a integer)",
 ]
