@@ -24,7 +24,7 @@ from exdbsql.engine.ddl.table_locks import locks_of_change
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force
 from exdbsql.engine.mvcc.definition_compiler import register_compiler
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.query.bind_statement import bind_statement
+from exdbsql.engine.query.bind_statement import bind_statement, result_columns
 from exdbsql.engine.query.binder.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
 from exdbsql.engine.query.codegen.changes import assigned_columns
@@ -32,7 +32,7 @@ from exdbsql.engine.query.codegen.function import compile_statement, compile_str
 from exdbsql.engine.query.codegen.inline_binding import Signature
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
 from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath, compile_write
-from exdbsql.engine.query.definitions.compiler import COMPILER, VIEW_RESOLVER
+from exdbsql.engine.query.definitions.compiler import COMPILER, view_resolver
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -70,7 +70,7 @@ from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
 from exdbsql.schema.values import date_style
 
 register_compiler(COMPILER)
-register_resolver(VIEW_RESOLVER)
+register_resolver(view_resolver(result_columns))
 
 T = TypeVar("T")
 

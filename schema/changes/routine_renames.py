@@ -19,7 +19,7 @@ from exdbsql.schema.model.routine_lookup import support_functions
 from exdbsql.schema.model.routine_types import user_type_name, user_type_text
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_calls import trees
+from exdbsql.schema.model.stored_calls import implied_label, trees
 from exdbsql.schema.model.stored_texts import Rewrite, StoredText, with_texts
 
 if TYPE_CHECKING:
@@ -56,6 +56,9 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
                 raise _unclear(dictionary, text, f"cannot rename function {found[0]}")
             if new_name := next(iter(new_names), None):
                 edits[call.start, call.end] = call_name(new_name)
+                old_name = bare_name(found[0].name)
+                if old_name != bare_name(new_name) and (at := implied_label(text.text, call)) is not None:
+                    edits[at, at] = f" AS {quote_name(old_name)}"
         return replaced(text.text, edits)
 
     made = _with_callers(dictionary, names, rewrite)

@@ -6,7 +6,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.base.tokens import tokenize
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type, user_type_name, user_type_text
 from exdbsql.schema.model.routines import Argument, Routine, RoutineName
@@ -19,6 +19,8 @@ def resolved_type(dictionary: "Dictionary", text: str) -> str:
     """The type for a parsed one, which may be ``table.column%TYPE``. Raises 42704, 42P01 or 42703."""
     if text.endswith("%TYPE"):
         relation, _, name, *_ = (token.value for token in tokenize(text))
+        if relation in dictionary.views:
+            raise NotSupportedError("%TYPE of a view's column in the signature of a routine is not supported")
         if not (table := dictionary.table(relation)).has_column(name):
             message = f'column "{name}" of relation "{relation}" does not exist'
             raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)

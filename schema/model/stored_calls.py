@@ -47,6 +47,25 @@ def trees(text: str) -> Iterator[tuple[int, nodes.Node]]:
         yield offset, tree
 
 
+def implied_label(text: str, call: Call) -> int | None:
+    """The offset for a label or an alias, if a column or a table in FROM has its name from the call."""
+    for offset, tree in trees(text):
+        for target in find_all(tree, nodes.Target):
+            node: nodes.Node | None = target.value
+            while isinstance(node, (nodes.Cast, nodes.Collate, nodes.Subscript, nodes.Case)):
+                node = node.default if isinstance(node, nodes.Case) else node.operand
+            if target.label is None and isinstance(node, nodes.Call) and offset + node.start == call.start:
+                return offset + target.value_end
+        for table in find_all(tree, nodes.FunctionTable):
+            if table.alias is None and offset + table.functions[0].call.start == call.start:
+                tokens, depth = scan(text, offset + table.start), 0
+                for last in tokens:
+                    depth += last.is_symbol("(") - last.is_symbol(")")
+                    if depth == 0 and last.is_symbol(")"):
+                        return [last, *islice(tokens, 2 * table.with_ordinality)][-1].end
+    return None
+
+
 @text_cache(4096)
 def calls_in(text: str) -> tuple[Call, ...]:
     """The calls that may mean a routine."""

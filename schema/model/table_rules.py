@@ -10,11 +10,13 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, combined_name, did_you_mean
-from exdbsql.schema.base.stored_names import sibling_name
+from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, sibling_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
 from exdbsql.schema.model.relation_names import TakenNames
+from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.table import Check, ForeignKey, IndexColumn, IndexDef, Table, UniqueKey
+from exdbsql.schema.syntax import nodes
 from exdbsql.schema.types.sql_types import JSON, SqlType
 
 MAX_COLUMNS: Final = 1600
@@ -108,7 +110,10 @@ def index_expressions(index: IndexDef) -> list[tuple[str, str]]:
 
 def _part_name(column: IndexColumn) -> str:
     """What a part of an index gives to its chosen name: the column, the function that is called, or ``expr``."""
-    return column.name if column.expression is None else called_function(column.expression) or "expr"
+    if column.expression is None:
+        return column.name
+    root = next(trees(column.expression))[1] if SEPARATOR in column.expression else None
+    return bare_name(root.name) if isinstance(root, nodes.Call) else called_function(column.expression) or "expr"
 
 
 def require_new_relation(name: str, taken: Container[str]) -> None:

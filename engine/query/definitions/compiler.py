@@ -1,5 +1,6 @@
 """The functions that storage and the dictionary call. `prepare` registers them."""
 
+from functools import partial
 from typing import Final
 
 from exdbsql.engine.mvcc.definition_compiler import DefinitionCompiler
@@ -14,7 +15,7 @@ from exdbsql.engine.query.definitions.expression_checks import (
     default_is_volatile,
 )
 from exdbsql.engine.query.definitions.index_functions import index_function
-from exdbsql.engine.query.definitions.routine_resolution import called_routines, result_type
+from exdbsql.engine.query.definitions.routine_resolution import BindStatement, called_routines, result_type
 from exdbsql.engine.query.definitions.row_functions import (
     accepted_function,
     change_function,
@@ -39,13 +40,9 @@ COMPILER: Final = DefinitionCompiler(
     check_views=check_views,
     check_view=check_view,
 )
-VIEW_RESOLVER: Final = ViewResolver(
-    column_names,
-    resolved_query,
-    used_columns,
-    adapted_query,
-    bind_expression,
-    called_routines,
-    result_type,
-    is_built_in_function,
-)
+
+
+def view_resolver(bind: BindStatement) -> ViewResolver:
+    """The functions that the dictionary calls. `bind` binds a statement of any kind."""
+    queries = column_names, resolved_query, used_columns, adapted_query
+    return ViewResolver(*queries, bind_expression, partial(called_routines, bind), result_type, is_built_in_function)

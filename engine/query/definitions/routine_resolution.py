@@ -1,8 +1,7 @@
 """Tells the dictionary which routines its stored texts call, and checks the defaults of arguments."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
-from exdbsql.engine.query.bind_statement import result_columns
 from exdbsql.engine.query.binder.definitions import new_expression, stored_expression
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.query import QueryBinder
@@ -34,23 +33,27 @@ from exdbsql.schema.values.session_zone import in_utc
 
 _SELECT = "SELECT "
 
+BindStatement = Callable[[syntax.Statement, StatementContext], object]
 
-def called_routines(stored: StoredText, dictionary: Dictionary) -> dict[int, Routine]:
+
+def called_routines(bind: BindStatement, stored: StoredText, dictionary: Dictionary) -> dict[int, Routine]:
     """The routine of each call in a text, by the call's offset. Raises the errors of binding."""
     return {
         offset + node.start: context.called[node]
-        for offset, tree, context in in_utc(lambda: list(_bound(stored, dictionary)))
+        for offset, tree, context in in_utc(lambda: list(_bound(bind, stored, dictionary)))
         for node in walk(tree)
         if isinstance(node, syntax.Call) and node in context.called
     }
 
 
-def _bound(stored: StoredText, dictionary: Dictionary) -> Iterator[tuple[int, syntax.Node, StatementContext]]:
+def _bound(
+    bind: BindStatement, stored: StoredText, dictionary: Dictionary
+) -> Iterator[tuple[int, syntax.Node, StatementContext]]:
     text, place, owner, member = stored
     if place in ("query", "body"):
         prefix = _SELECT * (place == "body" and owner.body_form == "return")
         for sql, offset in split_statements(prefix + text):
-            yield offset - len(prefix), *_bound_query(sql, dictionary, owner if place == "body" else None)
+            yield offset - len(prefix), *_bound_statement(bind, sql, dictionary, owner if place == "body" else None)
         return
     if place == "condition":  # Spaces take the place of NEW and OLD, so that the offsets stay.
         rows = [node.start for _, column, node in row_references(text) if column is not None]
@@ -63,7 +66,9 @@ def _bound(stored: StoredText, dictionary: Dictionary) -> Iterator[tuple[int, sy
     yield -len(_SELECT), node, context
 
 
-def _bound_query(sql: str, dictionary: Dictionary, routine: Routine | None) -> tuple[syntax.Node, StatementContext]:
+def _bound_statement(
+    bind: BindStatement, sql: str, dictionary: Dictionary, routine: Routine | None
+) -> tuple[syntax.Node, StatementContext]:
     parsed = parse_statement(sql, in_routine=routine is not None)
     if routine is None:
         context = StatementContext.of(parsed, dictionary, ())
@@ -73,7 +78,7 @@ def _bound_query(sql: str, dictionary: Dictionary, routine: Routine | None) -> t
         variables = VariableUses(SqlArguments(typed_call(dictionary, routine, types)))
         context = StatementContext.in_routine(parsed, Names(dictionary, STORED_PATH), variables)
     context.only_checks = True
-    result_columns(parsed.tree, context)
+    bind(parsed.tree, context)
     return parsed.tree, context
 
 
