@@ -180,6 +180,8 @@ class _Script:
             raise NotSupportedError(f"the command {sql.split()[0]} is not supported in a start-up schema")
         elif words[:1] == ("COPY",) and _reads_stdin(sql):
             self._copy(sql)
+        elif words[:1] == ("CREATE",) and not {"FUNCTION", "PROCEDURE"}.isdisjoint(first_keywords(sql, 4)):
+            self._session.run(sql.replace("\r\n", "\n"))  # Line endings must not change the digest of a body.
         else:
             self._session.run(sql)
 

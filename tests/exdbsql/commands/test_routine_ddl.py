@@ -8,6 +8,7 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.api import load_dictionary
 from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
@@ -197,3 +198,9 @@ def test_create_trigger_waits_for_a_writer_that_takes_locks(database):
         run(one, f"{KEEP}; SET row_locks = wait; BEGIN; INSERT INTO t (id) VALUES (1)")
         assert run(other, f"SET row_locks = wait; SET lock_timeout = 10; {WATCH}") == "55P03"
         assert run(one, "COMMIT") is run(other, f"RESET lock_timeout; {WATCH}") is None
+
+
+def test_line_endings_of_a_start_up_schema_do_not_change_a_body(tmp_path):
+    for name, ending in (("unix.sql", "\n"), ("windows.sql", "\r\n")):
+        (tmp_path / name).write_bytes(KEEP.replace("BEGIN ", f"BEGIN{ending}").encode())
+        assert load_dictionary(tmp_path / name).routines["keep"][0].body == "BEGIN\nRETURN NEW; END"
