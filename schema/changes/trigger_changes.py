@@ -1,6 +1,6 @@
 """Applies the statements on triggers, with PostgreSQL's rules. Each function checks its own privileges."""
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
@@ -18,6 +18,8 @@ from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Trigger
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
+
+_SYSTEM_COLUMNS: Final = ("tableoid", "ctid", "xmin", "xmax", "cmin", "cmax")
 
 
 def _relation_key(dictionary: "Dictionary", name: str, role: str) -> ObjectKey:
@@ -142,6 +144,8 @@ def _check_condition(trigger: Trigger, table: Table | None) -> None:
             raise _invalid("statement trigger's WHEN condition cannot reference column values")
         if (event := "INSERT" if side == "old" else "DELETE") in trigger.events:
             raise _invalid(f"{event} trigger's WHEN condition cannot reference {side.upper()} values")
+        if side == "new" and trigger.timing == "BEFORE" and column in _SYSTEM_COLUMNS:
+            raise NotSupportedError("BEFORE trigger's WHEN condition cannot reference NEW system columns")
         if side == "new" and trigger.timing == "BEFORE" and generated and column in (None, *generated):
             detail = "A whole-row reference is used and the table contains generated columns."
             detail = detail if column is None else f'Column "{column}" is a generated column.'

@@ -126,6 +126,8 @@ def _read_options(
         if verb := reader.accept_one_of("set", "reset"):
             settings.append(_read_setting(reader, resets=verb.is_word("reset")))
             continue
+        if kind == "procedure" and reader.next_is("window"):
+            raise _invalid("invalid attribute in procedure definition")
         found = _read_option(reader) or (_read_definition(reader, options) if creating else None)
         if found is None:
             return options, tuple(settings)
@@ -228,7 +230,7 @@ def _read_alter(reader: TokenReader, kind: str) -> AlterRoutine:
         return AlterRoutine(target, schema=reader.schema_name())
     if reader.next_is("depends") or reader.next_is("no", "depends"):
         raise reader.not_supported("DEPENDS ON EXTENSION")
-    options, settings = ({}, ()) if kind == "aggregate" else _read_options(reader, kind, creating=False)
+    options, settings = ({}, ()) if kind == "aggregate" else _read_options(reader, "routine", creating=False)
     if not options and not settings:
         raise reader.syntax_error()
     reader.accept("restrict")
