@@ -51,6 +51,10 @@ LEVEL_2 = [
     "CREATE TYPE pair AS (a int)",
     "CREATE TABLE of_rows (r w[])",
     "ALTER TABLE keyless ADD r w",
+    "CREATE FUNCTION f() RETURNS int RETURN 1",
+    "CREATE TRIGGER same BEFORE UPDATE ON w FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()",
+    "ALTER TABLE w DISABLE TRIGGER ALL",
+    "DROP EXTENSION IF EXISTS hstore",
     *(
         f"CREATE VIEW expression_{i} AS SELECT {text} AS c FROM w"
         for i, text in enumerate(
