@@ -88,7 +88,7 @@ class Authorization:
         settings, transaction = self._settings, self._block.transaction
         if self.identity is None:
             return self._block.dictionary().access
-        private = None if transaction is None else transaction.catalog
+        private = None if transaction is None or self._block.has_outer_statement() else transaction.catalog
         if transaction and private is not None and private.base.access is not self._engine.dictionary.access:
             rebase(self._engine, transaction, private)
             self._block.definitions_changed()

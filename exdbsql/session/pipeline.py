@@ -309,13 +309,13 @@ class Pipeline:
                 self._before_snapshot(planned)
             if not block.autocommitting:
                 break
-            commits = block.procedure_commits
+            commits, effects = block.procedure_commits, len(locks.effects)
             try:
                 return self._execute_alone(planned, call, values, in_context)
             except ConflictError as conflict:
                 if not (planned.writes and commits == block.procedure_commits and locks.retries(conflict, attempt)):
                     raise
-                locks.undo_effects(0)
+                locks.undo_effects(effects)
         transaction = block.enter()
         if planned.dictionary is not self._plans.catalog.dictionary:
             raise DefinitionsChanged
@@ -419,6 +419,8 @@ class Pipeline:
         if self._block.modes.steps > LOCKS and not self._block.autocommitting:
             rows = self._guard.run_guarded(lambda rows, _: kept_rows(rows), rows, None)
         count: int = self._guard.run_guarded(partial(self._execute, planned), call, rows)
+        if not self._locks.in_routine:
+            self._locks.effects.clear()
         return count
 
     def run_nested(self, transaction: Transaction, planned: PlannedStatement, values: tuple[Any, ...]) -> Any:

@@ -14,7 +14,7 @@ from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.resolution import WITH_NAMES, resolved_statement
 from exdbsql.commands.roles import AccessText, hide_passwords
 from exdbsql.commands.settings import Settings
-from exdbsql.commands.statement_cache import DdlText, PlannedStatement
+from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.truncate import named_table
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.ddl.rebase import rebase
@@ -37,6 +37,8 @@ from exdbsql.session.transaction_block import TransactionBlock
 
 SHORT_TEXT: Final = 4096
 """The longest text whose literals an event loop extracts."""
+
+_PRIVATE_PATHS: Final = 8
 
 
 class SessionPlans:
@@ -71,6 +73,7 @@ class SessionPlans:
         self.planned = database.statements.planned
         self.path = SearchPath(default_database=database.name)
         self._is_provisional = False
+        self._private: dict[tuple[SearchPath, int, int], tuple[Catalog, StatementCache]] = {}
         block.definitions_changed = self.choose_catalog
         block.dictionary = lambda: self.catalog.dictionary
         self.authorization = Authorization(self._engine, settings, block)
@@ -102,8 +105,10 @@ class SessionPlans:
 
     def use_path(self, path: SearchPath) -> None:
         """Plan the next statements for a database and search path."""
+        if len(self._private) >= _PRIVATE_PATHS:
+            self._private.clear()
         self.path = self._block.given_values.path = path
-        self.choose_catalog()
+        self._use_catalog()
 
     def require_superuser(self, what: str) -> None:
         """Raise 42501 unless the current role is a superuser. `what` completes "must be superuser to"."""
@@ -140,15 +145,22 @@ class SessionPlans:
 
     def choose_catalog(self) -> None:
         """Plan the next statements against what the transaction sees."""
+        self._private.clear()
+        self._use_catalog()
+
+    def _use_catalog(self) -> None:
         transaction = self._block.transaction
         private = None if transaction is None else transaction.catalog
         temporary = self._block.temporary_catalog
         if private is None and temporary is None and self._guard.date_style is DEFAULT:
             self.catalog, self.statements = self._engine, self._database.statements.for_path(self.path)
         else:
-            below = private or self._engine
-            self.catalog = below if temporary is None else SessionCatalog(below, temporary)
-            self.statements = self._database.statements.for_catalog(self.catalog, self.path)
+            key = self.path, id(private), id(temporary)
+            if key not in self._private:  # a routine may switch the role or the search path in each call
+                below = private or self._engine
+                catalog = below if temporary is None else SessionCatalog(below, temporary)
+                self._private[key] = catalog, self._database.statements.for_catalog(catalog, self.path)
+            self.catalog, self.statements = self._private[key]
         # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
         identity = self.authorization.identity
         if self._is_provisional or (identity is not None and private is not None):
@@ -161,7 +173,7 @@ class SessionPlans:
         transaction = self._block.transaction
         if transaction is None or transaction.catalog is None or not transaction.takes_locks or self._block.failed:
             return
-        if transaction.catalog.base is not self._engine.dictionary:
+        if transaction.catalog.base is not self._engine.dictionary and not self._block.has_outer_statement():
             rebase(self._engine, transaction, transaction.catalog)
             self.choose_catalog()
 

@@ -49,6 +49,7 @@ class TransactionBlock:
         default_autocommit: the value of `autocommitting` outside a block.
         early: sends rows while the transaction runs, where the node was told to; else None.
         failed: a statement failed.
+        has_outer_statement: tells whether a statement is waiting for a routine. Its tables must then stay as they are.
         is_replaying: whether READ COMMITTED is running earlier statements again.
         procedure_commits: how often a procedure has ended a transaction. Its statement can then not run again.
         started: the `perf_counter` value at its first timed statement, or 0.
@@ -73,6 +74,7 @@ class TransactionBlock:
             "definitions_changed",
             "dictionary",
             "early",
+            "has_outer_statement",
             "is_replaying",
             "procedure_commits",
         ),
@@ -90,6 +92,7 @@ class TransactionBlock:
         self.autocommitting = False
         self.early: EarlyData | None = None
         self.failed = False
+        self.has_outer_statement: Callable[[], bool] = bool
         self.is_replaying = False
         self.procedure_commits = 0
         self.started = 0.0

@@ -27,8 +27,11 @@ if TYPE_CHECKING:
 MAX_DEPTH: Final = 1000
 """How many routines may be running within each other."""
 
-_SEGMENT_DEPTH: Final = 16
-"""So many calls share a stack segment, which the recursion limit applies to."""
+_SEGMENT_FRAMES: Final = 360
+"""The estimated Python frames of one stack segment. The recursion limit applies to the first and the last together."""
+
+STATEMENT_FRAMES: Final = 24
+"""The most frames that a statement, or a change of role and settings, adds to a call."""
 
 Tables = Mapping[str, tuple[SqlType, Sequence[Row]]]
 NO_TABLES: Final[Tables] = MappingProxyType({})
@@ -40,6 +43,7 @@ class Activation:
     Attributes:
         caller: the routine that has called it, directly or by a statement.
         depth: the number of running routines.
+        frames: the estimated Python frames in its segment. Before it runs, only those of the call itself.
         is_volatile: whether its statements take new snapshots.
         is_ready: whether the transaction is between statements while the routine's own code runs.
         saved: what ending the suspension restores, if this call has suspended a statement.
@@ -57,6 +61,7 @@ class Activation:
     running: PlannedStatement | str | None = None
     tables = NO_TABLES
     subtransactions = 0
+    frames = 8
 
 
 class CallStack:
@@ -70,6 +75,7 @@ class CallStack:
     def __init__(self, session: "Session") -> None:
         self.top = root = Activation()
         root.caller, root.depth, root.is_volatile, root.running = None, 0, False, "statement"
+        session.block.has_outer_statement = self.has_outer_statement
         self.unused: Transaction | None = None
         self._session, self._locks = session, session.coordination
 
@@ -82,12 +88,16 @@ class CallStack:
         try:
             self.top = activation
             if depth == 1:
+                if txn.former is not None and txn.given_values.path != self._session.block.given_values.path:
+                    raise ConflictError("a routine cannot run again, because the role or the search path has changed")
                 self._locks.begin_statement()
                 self._locks.in_routine = True
-            if depth % _SEGMENT_DEPTH and depth <= MAX_DEPTH:
+            frames = activation.frames = activation.frames + caller.frames + (STATEMENT_FRAMES if caller.running else 0)
+            if frames < _SEGMENT_FRAMES and depth <= MAX_DEPTH:
                 return function(txn, *inputs)
             if depth > MAX_DEPTH:
                 raise too_deep()
+            activation.frames = 0
             return in_new_segment(lambda: function(txn, *inputs))
         except Rerun as rerun:
             if depth == 1 and rerun.needs is None:
@@ -134,6 +144,15 @@ class CallStack:
         """Whether the statements of volatile routines take new snapshots. Optimistic DDL must keep its own."""
         locks = self._locks
         return txn.isolation == READ_COMMITTED and txn.former is None and (locks.waits or locks.defining is None)
+
+    def has_outer_statement(self) -> bool:
+        """Whether a statement other than CALL and DO has called one of the running routines."""
+        activation = self.top
+        while (caller := activation.caller) is not None:
+            if caller.running is not None and not (activation.is_ready and activation.saved is None):
+                return True
+            activation = caller
+        return False
 
     def active_tables(self) -> set[str]:
         """The tables of the statements that are running."""

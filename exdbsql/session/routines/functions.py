@@ -2,15 +2,17 @@
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.commands.settings import Values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.routines import Routine
-from exdbsql.session.routines.call_stack import NO_TABLES, Activation, Tables
+from exdbsql.session.routines.call_stack import NO_TABLES, STATEMENT_FRAMES, Activation, Tables
 
 if TYPE_CHECKING:
     from exdbsql.session.routines.host import SessionHost
+
+_KEPT_PATHS: Final = 8
 
 
 class SessionFunction:
@@ -33,6 +35,7 @@ class SessionFunction:
         self._compile, self._owner = compiled, owner
         self._is_volatile = routine.volatility == "volatile"
         self._function: Callable[..., Any] = self._call_compiled
+        self._by_cache: dict[object, Callable[..., Any]] = {}
         self._cache: object = None
         self._dictionary: object = None
 
@@ -42,6 +45,7 @@ class SessionFunction:
         activation.is_volatile = self._is_volatile
         if self.is_plain and self._cache is plans.statements and self._dictionary is plans.catalog.dictionary:
             return self._run(activation, self._function, txn, inputs)
+        activation.frames = STATEMENT_FRAMES
         return self._run(activation, self._call_as_defined, txn, inputs)
 
     def call_with(
@@ -51,6 +55,7 @@ class SessionFunction:
         activation = Activation()
         activation.is_volatile, activation.tables = self._is_volatile, tables
         activation.may_commit = may_commit and self.is_plain
+        activation.frames = STATEMENT_FRAMES
         return self._run(activation, self._call_as_defined, txn, inputs)
 
     def _call_as_defined(self, txn: Transaction, *inputs: Any) -> Any:
@@ -62,7 +67,9 @@ class SessionFunction:
     def _call_compiled(self, txn: Transaction, *inputs: Any) -> Any:
         cache, dictionary = self._plans.statements, self._plans.catalog.dictionary
         if self._cache is not cache or self._dictionary is not dictionary:
-            self._function = self._compile()
+            if self._dictionary is not dictionary or len(self._by_cache) >= _KEPT_PATHS:
+                self._by_cache.clear()
+            self._function = self._by_cache[cache] = self._by_cache.get(cache) or self._compile()
             self._cache, self._dictionary = cache, dictionary
         return self._function(txn, *inputs)
 

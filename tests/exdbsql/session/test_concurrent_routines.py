@@ -332,3 +332,35 @@ def test_a_new_snapshot_finds_a_conflict_among_many_writes(s, change):
     s.run(s.two, "BEGIN", "UPDATE u SET v = -v RETURNING v")
     s.run(s.one, change)
     assert state_of(s.run, s.two, "SELECT * FROM u") in ("40001", "23505")
+
+
+def test_ddl_of_others_does_not_replace_the_tables_of_the_calling_statement(s):
+    body = "BEGIN PERFORM pg_advisory_xact_lock(1); INSERT INTO own_log VALUES (1); RETURN 1; END"
+    s.define("FUNCTION f() RETURNS integer", body)
+    s.run(s.one, "SELECT pg_advisory_lock(1)")
+    s.run(s.two, "BEGIN", "CREATE TABLE own (n integer)", "CREATE TABLE own_log (n integer)")
+    answer = s.blocked(s.two, "INSERT INTO own SELECT f()")
+    s.run(s.one, "CREATE TABLE other (n integer)", "SELECT pg_advisory_unlock(1)")
+    answer()
+    assert s.run(s.two, "COMMIT", "SELECT * FROM own, own_log") == [(1, 1)]
+
+
+def test_a_replay_does_not_use_a_later_search_path(s):
+    s.set("row_locks = optimistic")
+    s.run(s.one, "CREATE SCHEMA other", "CREATE TABLE other.c AS TABLE c")
+    s.trigger("AFTER INSERT ON item", COUNTED)
+    s.run(s.two, "BEGIN", "INSERT INTO item (n) VALUES (0)", "SET search_path = other")
+    s.run(s.one, "UPDATE c SET n = 5")
+    assert state_of(s.run, s.two, "COMMIT") == "40001"
+
+
+def test_a_deferred_trigger_has_its_effects_once(s):
+    s.set("row_locks = optimistic")
+    body = "BEGIN RAISE NOTICE 'once'; PERFORM pg_notify('c', NEW.id::text);" + COUNTED[5:]
+    s.define("FUNCTION f() RETURNS trigger", body)
+    s.run(
+        s.one, "CREATE CONSTRAINT TRIGGER g AFTER INSERT ON item INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION f()"
+    )
+    s.repeat(10, "BEGIN", "INSERT INTO item (n) VALUES (0)", "COMMIT")
+    assert [len(con.take_notices()) for con in s.all] == [10] * 3
+    assert s.run(s.one, "SELECT n FROM c WHERE id = 3") == [(30,)]

@@ -46,3 +46,37 @@ def test_work_mem_limits_a_loop(con):
     with pytest.raises(exdbsql.OperationalError) as caught:
         con.execute(f"DO $$ BEGIN {body}; END $$")
     assert caught.value.sqlstate == "53200"
+
+
+def test_a_routine_is_compiled_once_for_each_role(con, monkeypatch):
+    con.autocommit = True
+    for name, security, body in (("f", "INVOKER", "(SELECT count(*) FROM t)"), ("g", "DEFINER", "f()")):
+        con.execute(
+            f"CREATE FUNCTION {name}() RETURNS bigint SECURITY {security} LANGUAGE plpgsql AS 'BEGIN RETURN {body}; END'"
+        )
+    for sql in ("CREATE ROLE guest", "SET TimeZone = 'Asia/Tokyo'", "SET ROLE guest", "SELECT g()", "SELECT g()"):
+        con.execute(sql)
+    with pytest.raises(exdbsql.ProgrammingError, match="permission denied for table t"):
+        con.execute("SELECT f()")
+    monkeypatch.delattr("exdbsql.session.routines.host.compile_routine")
+    assert con.execute("SELECT g()").fetchall() == [(0,)]
+
+
+@pytest.mark.parametrize("options", ["", "SECURITY DEFINER SET lock_timeout = 1"])
+@pytest.mark.parametrize(
+    "step", ["n := f(n - 1)", "EXECUTE 'SELECT f($1)' USING n - 1", "INSERT INTO scratch VALUES (n - 1)"]
+)
+def test_the_depth_limit_is_the_stated_one(database, options, step):
+    with database.connect() as con:
+        con.autocommit = True
+        con.execute("SET row_locks = wait")
+        body = f"$$BEGIN IF n > 1 THEN {step}; END IF; RETURN 0; END$$"
+        con.execute(f"CREATE FUNCTION f(n integer) RETURNS integer {options} LANGUAGE plpgsql AS {body}")
+        con.execute(
+            "CREATE FUNCTION g() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM f(NEW.id); RETURN NULL; END'"
+        )
+        con.execute("CREATE TRIGGER g BEFORE INSERT ON scratch FOR EACH ROW EXECUTE FUNCTION g()")
+        most = 500 if "INSERT" in step else 1000
+        assert con.execute(f"SELECT f({most})").fetchall() == [(0,)]
+        with pytest.raises(exdbsql.OperationalError, match="stack depth limit exceeded"):
+            con.execute(f"SELECT f({most + 1})")
