@@ -268,6 +268,7 @@ def test_one_trigger_writes_all_kinds_of_table(s):
     assert s.run(s.two, "SELECT sum(n) FROM c") == [(-3,)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("locks", "seed"), [("wait", 1), ("optimistic", 2)])
 def test_random_transfers_keep_their_books(s, locks, seed):
     """The outer statement, its routine and a trigger all write, on different snapshots."""

@@ -62,7 +62,7 @@ def test_a_routine_is_compiled_once_for_each_role(con, monkeypatch):
     assert con.execute("SELECT g()").fetchall() == [(0,)]
 
 
-@pytest.mark.parametrize("options", ["", "SECURITY DEFINER SET lock_timeout = 1"])
+@pytest.mark.parametrize("options", ["", pytest.param("SECURITY DEFINER SET lock_timeout = 1", marks=pytest.mark.slow)])
 @pytest.mark.parametrize(
     "step", ["n := f(n - 1)", "EXECUTE 'SELECT f($1)' USING n - 1", "INSERT INTO scratch VALUES (n - 1)"]
 )
