@@ -87,7 +87,7 @@ class VisibleVariables:
             kind = shape.composite or record_of(shape.attributes)
         elif variable.is_dynamic and name is not None:
             raise unassigned(variable.name)
-        return Variable(Key(position, None, variable.name), kind), count
+        return Variable(Key(position, None, variable.name), kind, variable.collation), count
 
     def numbered(self, number: int) -> Variable | None:
         found = self.named([f"${number}"])

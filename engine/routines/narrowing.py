@@ -14,7 +14,7 @@ from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BIGINT, DOUBLE, INTEGER, SMALLINT
 
-_ARITHMETIC: Final = frozenset({"+", "-", "*", "/", "%", "cast"})
+_ARITHMETIC: Final = frozenset({"+", "-", "*", "/", "%", "cast", "abs", "sqrt"})
 _INTEGERS: Final = (SMALLINT, INTEGER, BIGINT)
 _SAFE_EXPONENT: Final = 300
 
@@ -59,6 +59,8 @@ def _part(whole: Expr, unsigned: Container[int], expr: Expr) -> Expr | None:
 def _integer_operation(call: Call, a: Narrowed, b: Narrowed | None = None) -> tuple[Call, int, int]:
     """The call, and the bounds of its result before the check for overflow."""
     if b is None:
+        if call.name == "abs":
+            return call, 0, max(a.high, -a.low)
         return (call, -a.high, -a.low) if call.name == "-" else (call, a.low, a.high)
     if call.name == "+":
         return call, a.low + b.low, a.high + b.high

@@ -54,6 +54,7 @@ class Variable(NamedTuple):
 
     key: Any
     type: SqlType
+    collation: str | None = None
 
 
 class Variables(Protocol):

@@ -1,8 +1,9 @@
-"""Renaming the tables, columns and aliases of the golden scripts changes neither answers nor compiled source."""
+"""Renaming tables, columns, aliases, variables and labels changes neither answers nor compiled source."""
 
 import builtins
 import keyword
 import re
+from contextlib import closing
 from pathlib import Path
 from random import Random
 
@@ -11,6 +12,7 @@ import sqlglot
 from sqlglot import exp
 from sqlglot.tokens import TokenType
 
+import exdbsql
 from exdbsql.engine.query.codegen.namespace import Namespace
 from tests.engine.query import golden
 
@@ -124,3 +126,39 @@ def test_some_scripts(script, compiled):
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.stem)
 def test_every_script(script, compiled):
     check(script, range(2, 5), compiled)
+
+
+ROUTINE = """CREATE FUNCTION {f}({n} int, OUT {result} text) LANGUAGE plpgsql AS $body$ <<{block}>>
+DECLARE {total} int := 0; {row} {table}; {record} record; {list} int[]; {cursor} CURSOR ({low} int) FOR SELECT {low} AS {column};
+BEGIN
+  <<{loop}>> FOR {i} IN 1..{n} LOOP
+    FOR {record} IN {cursor}({i}) LOOP CONTINUE {loop} WHEN {record}.{column} = 2; END LOOP;
+    {list}[{i}] := {i};
+    {row}.{column} := {block}.{total} + {list}[{i}];
+    INSERT INTO {table} VALUES ({row}.{column}) RETURNING * INTO {record};
+    {total} := {record}.{column};
+  END LOOP;
+  RAISE EXCEPTION USING MESSAGE = {text};
+EXCEPTION WHEN others THEN
+  CASE SQLERRM WHEN {text} THEN {result} := {total} || SQLSTATE; END CASE;
+END $body$"""
+
+
+def test_variables_labels_and_bodies(compiled):
+    def sources(names):
+        quoted = {key: '"' + name.replace('"', '""') + '"' for key, name in names.items()}
+        quoted["text"] = "'" + names["text"].replace("'", "''") + "'"
+        compiled.clear()
+        with closing(exdbsql.connect()) as con:
+            con.execute("CREATE TABLE {table} ({column} int)".format(**quoted))
+            con.execute(ROUTINE.format(**quoted))
+            assert con.execute("SELECT public.{f}(3)".format(**quoted)).fetchall() == [("4P0001",)], names
+        return {source for source, _ in compiled}
+
+    keys = sorted(set(re.findall(r"{(\w+)}", ROUTINE)))
+    expected = sources({key: f"plain_{key}" for key in keys})
+    harvested = sorted(set(re.findall(r"[A-Za-z_]\w*", " ".join(expected))))
+    taken = {"$1", *re.findall(r"\w+", ROUTINE.lower())}
+    for seed, pool in enumerate([harvested, harvested, PYTHON, PUNCTUATION + NORMALISED, PUNCTUATION]):
+        names = Random(seed).sample([name for name in pool if name not in taken], len(keys))
+        assert sources(dict(zip(keys, names, strict=True))) <= expected, names

@@ -1,0 +1,118 @@
+"""Measures PL/pgSQL beside PostgreSQL: computing loops, a loop of single-row statements, and an audit trigger."""
+
+import argparse
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+from statistics import median
+from time import perf_counter
+
+import psycopg
+from network_report import report
+from pgbench import exdbsql_url, postgres_url
+
+SCHEMA = """
+CREATE TABLE account (id integer PRIMARY KEY, balance integer NOT NULL);
+CREATE TABLE audit (account integer, action text, before integer, after integer, changed_at timestamptz);
+CREATE TABLE counter (id integer PRIMARY KEY, value integer NOT NULL);
+INSERT INTO account SELECT i, 0 FROM generate_series(1, 100000) i;
+
+CREATE FUNCTION collatz(last integer) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE n bigint; steps bigint := 0;
+BEGIN
+  FOR i IN 1..last LOOP
+    n := i;
+    WHILE n <> 1 LOOP
+      IF n % 2 = 0 THEN n := n / 2; ELSE n := 3 * n + 1; END IF;
+      steps := steps + 1;
+    END LOOP;
+  END LOOP;
+  RETURN steps;
+END $$;
+
+CREATE FUNCTION total(last integer) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE result bigint := 0;
+BEGIN
+  FOR i IN 1..last LOOP result := result + i % 7; END LOOP;
+  RETURN result;
+END $$;
+
+CREATE FUNCTION fibonacci(n integer) RETURNS integer LANGUAGE plpgsql AS $$
+BEGIN
+  IF n < 2 THEN RETURN n; END IF;
+  RETURN fibonacci(n - 1) + fibonacci(n - 2);
+END $$;
+
+CREATE FUNCTION single_rows(last integer) RETURNS bigint LANGUAGE plpgsql AS $$
+DECLARE seen integer; result bigint := 0;
+BEGIN
+  FOR i IN 1..last LOOP
+    INSERT INTO counter VALUES (i, i);
+    UPDATE counter SET value = value + 1 WHERE id = i;
+    SELECT value INTO seen FROM counter WHERE id = i;
+    result := result + seen;
+  END LOOP;
+  RETURN result;
+END $$;
+
+CREATE FUNCTION audited() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+  INSERT INTO audit VALUES (NEW.id, TG_OP, OLD.balance, NEW.balance, now());
+  RETURN NULL;
+END $$;
+CREATE TRIGGER audited AFTER UPDATE ON account FOR EACH ROW EXECUTE FUNCTION audited();
+"""
+LOADS = {
+    "Loop with branches, 850,000 iterations": ("SELECT collatz(10000)", None),
+    "Loop with one sum, 1,000,000 iterations": ("SELECT total(1000000)", None),
+    "Recursion, 22,000 calls": ("SELECT fibonacci(20)", None),
+    "Loop of INSERT, UPDATE and SELECT by key, 20,000 times": ("SELECT single_rows(20000)", "counter"),
+    "UPDATE of 100,000 rows with an audit trigger": ("UPDATE account SET balance = balance + 1", "audit"),
+}
+"""The statement, and the table that it fills."""
+
+
+def timed(connection: psycopg.Connection, sql: str, filled: str | None) -> tuple[float, object]:
+    """The milliseconds up to the end of the commit, and what the servers must agree on."""
+    start = perf_counter()
+    cursor = connection.execute(sql.encode())
+    connection.commit()
+    took_ms, outcome = (perf_counter() - start) * 1000, [cursor.fetchall() if cursor.description else cursor.rowcount]
+    if filled is not None:
+        outcome.append(connection.execute(f"SELECT count(*) FROM {filled}".encode()).fetchall())
+        connection.execute(f"TRUNCATE {filled}".encode())
+        connection.commit()
+    return took_ms, outcome
+
+
+def compare(nodes: int, rounds: int) -> Iterator[str]:
+    other = "PostgreSQL with a synchronous standby" if nodes > 1 else "PostgreSQL"
+    yield f"\n| {nodes} durable node{'s' * (nodes > 1)} | {other}, ms | exdbsql, ms | Speed ratio |\n|---|--:|--:|--:|"
+    with ExitStack() as stack:
+        urls = stack.enter_context(postgres_url(nodes > 1)), stack.enter_context(exdbsql_url(nodes, True))
+        connections = [stack.enter_context(psycopg.connect(url)) for url in urls]
+        for connection in connections:
+            connection.execute(SCHEMA)
+            connection.commit()
+        for name, load in LOADS.items():
+            times = []
+            for _ in range(rounds):
+                (theirs, expected), (ours, outcome) = (timed(connection, *load) for connection in connections)
+                if outcome != expected:
+                    raise SystemExit(f"{name}: {outcome} differs from PostgreSQL's {expected}")
+                times.append((theirs, ours, theirs / ours))
+            yield "| {} | {:,.0f} | {:,.0f} | {:.2f} |".format(name, *map(median, zip(*times, strict=True)))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--rounds", type=int, default=3, help="runs of each load on each server")
+    parser.add_argument("--nodes", type=int, nargs="+", default=[1, 3], help="sizes of the exdbsql cluster")
+    parser.add_argument("--output", type=Path, help="Markdown file for the results")
+    options = parser.parse_args()
+    method = f"`python benchmarks/routines.py`: medians of {options.rounds} interleaved runs, with psycopg's defaults."
+    report("Routines", method, (compare(nodes, options.rounds) for nodes in options.nodes), options.output)
+
+
+if __name__ == "__main__":
+    main()
