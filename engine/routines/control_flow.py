@@ -187,7 +187,10 @@ class ControlFlow:
             self._jump((node.label, node.continues))
 
     def _while(self, node: nodes.While) -> None:
-        with self._loop(f"while {node.condition is None or self._builder.condition(node.condition)}", node.label):
+        builder = self._builder
+        with self._loop("while True", node.label):  # Python 3.11 optimizes only loops that jump back unconditionally.
+            if node.condition is not None:
+                builder.add(f"if not {builder.condition(node.condition)}: break")
             self.body(node.body)
         self._pass_on()
 
