@@ -4,9 +4,11 @@ Loops become Python's loops, and so does a block that EXIT leaves. A jump out of
 and breaks the innermost one. The code after each loop passes the jump on.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import chain
 from typing import Any, Final
 
 from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
@@ -17,6 +19,7 @@ from exdbsql.engine.routines.casts import Typed
 from exdbsql.engine.routines.commands import NEW_TRANSACTION, Commands
 from exdbsql.engine.routines.returns import Returns
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
@@ -26,6 +29,9 @@ from exdbsql.schema.values.record import Record, Shape
 JUMP: Final = "jump"
 _LONGEST_CHAIN: Final = 40
 """Python's compiler recurses for each ``elif``."""
+
+_BATCH: Final = 1024
+_CALL: Final = re.compile(r"\w(?<!out_of_range)\(")
 
 _Branch = tuple[Callable[[], str], Callable[[], None]]
 _Jump = tuple[nodes.Label, bool]
@@ -203,8 +209,13 @@ class ControlFlow:
         builder.note(
             node.variable, values["upper bound" if node.is_reverse else "lower bound"]._replace(nullable=False)
         )
+        head = len(builder.lines)
         with self._loop(f"for {builder.local(node.variable)} in {numbers}", node.label):
             self.body(node.body)
+        lines = builder.lines
+        if YIELD_LINE in lines[head + 1] and not any(map(_CALL.search, lines[head + 2 :])):
+            lines[head] = f"{lines[head].removesuffix(f'{numbers}:')}{builder.call(_in_batches, numbers)}:"
+            lines[head + 1] = lines[head + 1].replace(YIELD_LINE, "pass")
         self._commands.set_found(f"bool({numbers})")
         self._pass_on()
 
@@ -262,6 +273,13 @@ def _numbers(is_reverse: bool, first: int, last: int, step: int = 1) -> range:
     if step <= 0:
         errors.fail(sqlstate.INVALID_PARAMETER_VALUE, "BY value of FOR loop must be greater than zero")
     return range(first, last - 1, -step) if is_reverse else range(first, last + 1, step)
+
+
+def _in_batches(numbers: range) -> Iterable[int]:
+    """The numbers for a loop whose body is so cheap that one yield point suffices for many iterations."""
+    if len(numbers) <= _BATCH:
+        return numbers
+    return chain.from_iterable(numbers[at : at + _BATCH] for at in range(0, len(numbers), _BATCH) if give_way())
 
 
 class _Holder:

@@ -129,3 +129,8 @@ END $$;
 --> PL/pgSQL function inline_code_block line 4 at CALL
 SELECT a FROM t WHERE a > 3;
 --> 11
+DO $$ DECLARE s bigint := 0; BEGIN
+  FOR i IN REVERSE 9000..1 BY 3 LOOP s := s + i % 7; EXIT WHEN i < 100; END LOOP;
+  RAISE NOTICE '% % %', s, found, abs(-s);
+END $$;
+--> NOTICE: 8904 t 8904
