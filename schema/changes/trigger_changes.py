@@ -142,6 +142,10 @@ def _check_condition(trigger: Trigger, table: Table | None) -> None:
             raise _invalid("statement trigger's WHEN condition cannot reference column values")
         if (event := "INSERT" if side == "old" else "DELETE") in trigger.events:
             raise _invalid(f"{event} trigger's WHEN condition cannot reference {side.upper()} values")
+        if (side, trigger.timing, column) == ("new", "BEFORE", "tableoid") and not (
+            table and table.has_column("tableoid")
+        ):
+            raise NotSupportedError("BEFORE trigger's WHEN condition cannot reference NEW system columns")
         if side == "new" and trigger.timing == "BEFORE" and generated and column in (None, *generated):
             detail = "A whole-row reference is used and the table contains generated columns."
             detail = detail if column is None else f'Column "{column}" is a generated column.'

@@ -12,7 +12,8 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_actions import Move
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.base.isolation_levels import SERIALIZABLE
+from exdbsql.schema.errors import IntegrityError, OperationalError
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
@@ -84,11 +85,20 @@ class Writes:
             txn._checks_wanted = False
             self.unproven.add(store)
             if store.checked_indexes:
-                keys = list(txn.written_since(txn._statement_start)[store])
-                constraints.check_statement(txn.by_table[store], keys, txn.snapshot, txn.deferral.deferred_of(store))
+                self._check_unique(store)
         if txn.counts_memory:
             txn._check_memory()
         txn._statement_start = txn.undo_length
+
+    def _check_unique(self, store: TableStore) -> None:
+        txn = self.txn
+        keys = list(txn.written_since(txn._statement_start)[store])
+        try:
+            constraints.check_statement(txn.by_table[store], keys, txn.snapshot, txn.deferral.deferred_of(store))
+        except IntegrityError:
+            if txn.isolation == SERIALIZABLE:
+                txn.count(store)  # a value that was found taken is something read
+            raise
 
     def undo(self) -> None:
         """Undo the statement and its triggers."""

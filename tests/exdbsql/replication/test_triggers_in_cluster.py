@@ -8,6 +8,8 @@ import exdbsql
 
 from ..real_nodes import nodes
 
+pytestmark = pytest.mark.slow
+
 KINDS = {"shared": "", "spread": "DISTRIBUTED", "own": "LOCAL"}
 SCHEMA = "CREATE TABLE audit (old integer, new integer); CREATE TABLE c (id integer PRIMARY KEY, n integer);" + "".join(
     f"CREATE {kind} TABLE {name} (id integer PRIMARY KEY CHECK (id <> 13));" for name, kind in KINDS.items()

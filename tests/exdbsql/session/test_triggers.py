@@ -159,6 +159,33 @@ def test_old_is_the_latest_locked_row(database, con, body, lines):
     assert logged(con) == lines
 
 
+def test_a_statement_that_has_waited_sends_its_messages_once(database, con):
+    opened(con, "INSERT INTO t VALUES (1, 0)", "SET row_locks = wait", READ_COMMITTED, "LISTEN changed")
+    guard(con, "IF NEW.n <> 1 THEN RAISE NOTICE '%', NEW.n; PERFORM pg_notify('changed', NEW.n::text); END IF;")
+    with database.connect() as other, ThreadPoolExecutor() as pool:
+        opened(other, "SET row_locks = wait", "BEGIN", "UPDATE t SET n = 1")
+        future = pool.submit(con.execute, "UPDATE t SET n = n + 10")
+        eventually(lambda: future.done() or not all(lock.granted for lock in database.locks.listing()), "it waits")
+        other.execute("COMMIT")
+        future.result(DEADLINE_S)
+    assert [notice.split()[-1] for notice in con.take_notices()] == ["11"]
+    assert [one.payload for one in con.notifies(timeout=0)] == ["11"]
+
+
+def test_privileges(con):
+    opened(
+        con, "INSERT INTO parent VALUES (1)", "INSERT INTO t VALUES (1, 1, 1)", "CREATE VIEW v AS SELECT id, n FROM t"
+    )
+    con.execute("CREATE TRIGGER instead INSTEAD OF UPDATE ON v FOR EACH ROW EXECUTE FUNCTION note()")
+    watch(con, "DELETE", "br")
+    opened(con, "CREATE ROLE guest", "GRANT UPDATE ON v TO guest", "GRANT DELETE ON parent TO guest", "SET ROLE guest")
+    for sql, relation in (("UPDATE v SET n = n", "view v"), ("UPDATE v SET n = 2", "table log")):
+        with pytest.raises(exdbsql.Error, match=f"permission denied for {relation}"):
+            con.execute(sql)
+    opened(con, "DELETE FROM parent", "RESET ROLE")  # An action runs as the owner of the referencing table.
+    assert logged(con) == ["br 1"]
+
+
 def test_a_replayed_transaction_fires_its_deferred_events_once(database, con):
     opened(con, "INSERT INTO t VALUES (1, 0)", READ_COMMITTED)
     con.execute("CREATE CONSTRAINT TRIGGER d AFTER UPDATE ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION note()")
