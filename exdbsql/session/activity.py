@@ -83,6 +83,10 @@ class Activity:
         """``pg_backend_pid``."""
         return self.pid
 
+    def current_query(self) -> str:
+        """The client's statement, also within a routine."""
+        return self._session.last_query
+
     def blocking_pids(self, pid: int) -> list[int]:
         """``pg_blocking_pids``."""
         return blocking_pids(self._database, pid)

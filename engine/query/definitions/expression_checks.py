@@ -39,7 +39,7 @@ _VOLATILE: Final = frozenset(
     {
         *VOLATILE,
         *("nextval", "currval", "setval", "lastval"),
-        *("current_database", "current_schema", "version", "table_digest", "pg_backend_pid"),
+        *("current_database", "current_schema", "version", "table_digest", "pg_backend_pid", "current_query"),
     }
 )
 """Functions that depend on more than their arguments; besides them there are the clock of the statement and its user."""

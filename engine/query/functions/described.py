@@ -166,7 +166,7 @@ def _window_functions() -> Iterator[Signature]:
 
 
 def _io_functions() -> Iterator[Signature]:
-    """The functions that ``pg_type`` names. Drivers choose their codecs by these names, but SQL cannot call them."""
+    """The functions that ``pg_type`` names. Drivers choose their codecs by these names, but SQL can call only a few."""
     kinds = [(one.io_function(""), one.name) for one in TYPES]
     for prefix, name in (*kinds, ("array_", "anyarray"), ("enum_", "anyenum"), ("domain_", _ANY)):
         more = ("oid", "integer") if prefix in ("array_", "record_", "domain_") else ()

@@ -111,6 +111,7 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, 
 
 FUNCTIONS: Final = [
     Function("pg_trigger_depth", (), INTEGER, "(txn.trigger_depth if txn else 0)"),
+    _function("current_query", (), TEXT, "current_query"),
     _function("exdb_ddl_progress", (), _DDL_PROGRESS, "views.ddl_progress"),
     _function("exdb_members", (), _MEMBERS, "segments.members"),
     _function("exdb_segment", (TEXT,), JSON, "segments.describe"),

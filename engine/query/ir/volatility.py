@@ -22,6 +22,7 @@ VOLATILE: Final = frozenset(
         "clock_timestamp",
         "timeofday",
         "set_config",
+        "current_query",
         "pg_backend_pid",
         "pg_cancel_backend",
         "pg_export_snapshot",
