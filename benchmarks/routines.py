@@ -13,7 +13,9 @@ from pgbench import exdbsql_url, postgres_url
 
 SCHEMA = """
 CREATE TABLE account (id integer PRIMARY KEY, balance integer NOT NULL);
-CREATE TABLE audit (account integer, action text, before integer, after integer, changed_at timestamptz);
+CREATE TABLE audit (
+  id bigserial PRIMARY KEY, account integer, action text, before integer, after integer, changed_at timestamptz
+);
 CREATE TABLE counter (id integer PRIMARY KEY, value integer NOT NULL);
 INSERT INTO account SELECT i, 0 FROM generate_series(1, 100000) i;
 
@@ -57,7 +59,8 @@ END $$;
 
 CREATE FUNCTION audited() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
-  INSERT INTO audit VALUES (NEW.id, TG_OP, OLD.balance, NEW.balance, now());
+  INSERT INTO audit (account, action, before, after, changed_at)
+  VALUES (NEW.id, TG_OP, OLD.balance, NEW.balance, now());
   RETURN NULL;
 END $$;
 CREATE TRIGGER audited AFTER UPDATE ON account FOR EACH ROW EXECUTE FUNCTION audited();

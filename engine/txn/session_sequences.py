@@ -3,11 +3,12 @@
 Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 """
 
-from collections.abc import Callable, Iterator
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from uuid import UUID, uuid4
 
-from exdbsql.engine.txn.sequences import Position, SequenceValues, after_value
+from exdbsql.engine.txn.sequences import Position, SequenceLog, SequenceValues, after_value
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import did_you_mean, fold, truncate_name
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
@@ -66,6 +67,18 @@ class OrderedSource(Protocol):
 
     def position(self, sequence: Sequence) -> Position | None:
         """The leader's position of a sequence, or None if this node's must do."""
+
+
+class _Queue(Iterator[int]):
+    """An iterator to which values can be returned."""
+
+    def __init__(self, values: Iterable[int]) -> None:
+        self.values = deque(values)
+
+    def __next__(self) -> int:
+        if not self.values:
+            raise StopIteration
+        return self.values.popleft()
 
 
 class SessionValues:
@@ -162,13 +175,30 @@ class SessionValues:
             self.former[_UUIDS] = iter(taken[_UUIDS])
         return taken.get(sequence_id, [])
 
-    def note(self, sequence_id: int, value: int) -> None:
-        """Record a result of nextval."""
+    def draw(self, sequence: Sequence, values: SequenceValues, log: SequenceLog | None) -> int:
+        """Take and record a value for nextval. The caller has checked the privilege, and has locked the sequence."""
+        sequence_id, locker = sequence.id, self.locker
+        value: int | None = next(self.former[sequence_id], None) if sequence_id in self.former else None
+        if value is None and log is not None and locker is not None and locker.ordered is not None:
+            value = locker.ordered.next(sequence)
+        if value is None:
+            value = values.next(sequence, log)
         self.by_id[sequence_id] = value
         self.last = sequence_id
         self.last_copy = None
         if self.statement is not None:
             self.statement.setdefault(sequence_id, []).append(value)
+        return value
+
+    def draw_again(self, *drawn: tuple[int, int]) -> None:
+        """Undo the latest calls of `draw`, so that the next ones return the same (sequence id, value)."""
+        for sequence_id, value in reversed(drawn):
+            if self.statement is not None:
+                self.statement[sequence_id].pop()  # a rerun would use the value twice
+            queue = self.former.get(sequence_id, _NONE)
+            if not isinstance(queue, _Queue):
+                queue = self.former[sequence_id] = _Queue(queue)
+            queue.values.appendleft(value)
 
     def repeat(self, *drawn: tuple[int, int]) -> None:
         """Make nextval return these (sequence id, value) again, for a statement that restarts."""
@@ -238,13 +268,7 @@ class Sequences:
         given = self._transaction.given_values
         if given.current_user != SUPERUSER and not identity:
             self._require(sequence, "USAGE", "UPDATE")
-        value = next(given.former[sequence.id], None) if sequence.id in given.former else None
-        if value is None and log is not None and (ordered := self._ordered) is not None:
-            value = ordered.next(sequence)
-        if value is None:
-            value = values.next(sequence, log)
-        given.note(sequence.id, value)
-        return value
+        return given.draw(sequence, values, log)
 
     def expect(self, rows: int) -> None:
         """Announce that each of so many rows takes a value, so that one request can draw them all."""

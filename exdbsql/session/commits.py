@@ -166,7 +166,7 @@ class Committer:
     def fire_deferred(self, transaction: Transaction, at_commit: bool = True) -> None:
         """Fire the deferred triggers, or those that are no longer deferred. They can be cancelled."""
         if transaction.deferred_events is not None:
-            fire = partial(fire_deferred, transaction, at_commit=at_commit)
+            fire = partial(self._locks.run_routines, partial(fire_deferred, at_commit=at_commit), transaction)
             self._guard.in_callers_context(self._guard.running.run, fire)
 
     def _commit_replayed(self, notified: int, effects: int, transaction: Transaction) -> None:

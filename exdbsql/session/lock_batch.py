@@ -89,3 +89,13 @@ def run_batched(
     locks.undo_effects(effects)
     transaction.given_values.run_again()
     return call(transaction, values)
+
+
+def run_alone_batched(locks: "SessionLocks", work: Callable[[Transaction], None], transaction: Transaction) -> None:
+    """`run_batched` for routines outside a statement. A second run reuses the sequence values of the first."""
+    session = transaction.given_values
+    outer, session.statement = session.statement, {}
+    try:
+        run_batched(locks, lambda transaction, _: work(transaction), transaction, None)
+    finally:
+        session.statement, session.former = outer, {}

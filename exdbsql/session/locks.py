@@ -43,7 +43,7 @@ from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, P
 from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
-from exdbsql.session.lock_batch import LockBatch, run_batched
+from exdbsql.session.lock_batch import LockBatch, run_alone_batched, run_batched
 from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.lock_owner import LockOwner, Wanted
 from exdbsql.session.notifications import SessionNotifications
@@ -159,6 +159,16 @@ class SessionLocks(LockOwner):
         if self.manager.is_standalone or self.in_routine:
             return work(transaction, values)
         return run_batched(self, work, transaction, values)
+
+    def run_routines(self, work: Callable[[Transaction], None], transaction: Transaction) -> None:
+        """Run routines that no statement calls. They share their requests to the leader, as those of a statement do."""
+        run = partial(work, transaction)
+        if self.waits and not (self.manager.is_standalone or self.in_routine):
+            run = partial(run_alone_batched, self, work, transaction)
+        if self.ordered is None:
+            run()
+        else:
+            self.ordered.run(transaction.given_values, None, None, run)
 
     def _run_with(self, call: Callable[..., Any], alone: bool, transaction: Transaction, values: Any) -> Any:
         return self.run(transaction, call, values, alone)

@@ -42,7 +42,7 @@ class BriefExpressions:
         """Equivalent values. With `may_draw`, a column's nextval becomes a variable that the caller must assign."""
         return tuple(self._call(value, may_draw) if isinstance(value, Call) else value for value in values)
 
-    def drawing(self, database: str) -> list[str]:
+    def drawing(self, database: str, *, in_cluster: bool) -> list[str]:
         """Lines that assign the variables in `drawn`, and note their values in ``session``."""
         module, lines = self._module, []
         previous = None
@@ -52,12 +52,16 @@ class BriefExpressions:
                 require = module.bind("require", partial(_require_usage, module.database, sequence.name))
                 is_restricted = f"session.current_user != {module.constant(SUPERUSER)}"
                 lines += [f"if {is_restricted}:", f"    {require}(session.current_user)"]
+            if in_cluster:
+                source = f"{database}.sequences, {database}.sequences_through"
+                lines.append(f"{variable} = session.draw({module.bind('sequence', sequence)}, {source})")
+                continue
             definition, none = module.bind("definition", id(sequence)), module.bind("none", NONE_READY)
             lines += [
                 f"{variable} = next({database}.sequences.ready.get({definition}, {none}), None)",
                 f"if {variable} is None:",
                 f"    {variable} = {database}.sequences.next({module.bind('sequence', sequence)})",
-                f"session.by_id[{sequence.id}] = {variable}",  # `SessionValues.note`, inlined
+                f"session.by_id[{sequence.id}] = {variable}",  # as in `SessionValues.draw`
             ]
             if not is_repeated:
                 lines += [f"session.last = {sequence.id}", "session.last_copy = None"]

@@ -97,7 +97,7 @@ class _Compiler(ChangeCompiler):
         self.database = module.bind("database", database)
         self.brief = BriefExpressions(module, in_utc=signature.style.zone is None)
         self.signature = signature
-        self.is_standalone = database.sequence_log is None  # otherwise nextval may wait for the cluster
+        self.is_standalone = database.sequence_log is None
         self.proof = RowProof(
             self.store, database.links, module.bind, "return None", self.in_transaction, bool(steps & LOCKS)
         )
@@ -264,17 +264,19 @@ class _Compiler(ChangeCompiler):
         return [*lines, "row = None", *self.proof.of_delete("old", self._deleted_from)]
 
     def _inserted(self, values: tuple[Expr, ...]) -> tuple[Expr, ...]:
-        values = self.brief.rewritten(values, may_draw=self.is_standalone)
+        """In a cluster nextval may wait, which only the statement of a routine can do in its short form."""
+        values = self.brief.rewritten(values, may_draw=self.is_standalone or self.signature.is_nested)
         self._require_brief(values)
         return values
 
     def _drawing(self) -> list[str]:
         """Lines that call nextval. If a later proof fails, the general form reuses the values."""
-        lines = self.brief.drawing(self.database)
+        lines = self.brief.drawing(self.database, in_cluster=not self.is_standalone)
         if self.brief.drawn:
             if self.has_reads:  # the lines may run any number of times
                 lines += [f"drawn += (({sequence.id}, {variable}),)" for variable, sequence, _ in self.brief.drawn]
-            self.proof = replace(self.proof, give_up=f"return session.repeat({self._drawn()})")
+            method = "repeat" if self.is_standalone else "draw_again"
+            self.proof = replace(self.proof, give_up=f"return session.{method}({self._drawn()})")
         return lines
 
     def _new_key(self) -> list[str]:

@@ -10,6 +10,9 @@ import exdbsql
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.server import LockServer
+from exdbsql.engine.txn.session_sequences import SessionValues
+from exdbsql.session.lock_batch import EAGER_STATEMENTS
+from exdbsql.session.routines.statements import NestedPlan
 from waiting import eventually
 
 from ..real_nodes import nodes
@@ -311,3 +314,69 @@ def test_a_stopped_cluster_skips_nothing(tmp_path, count):
             made.start(node)
         made.ready()
         assert in_turn(connect(made, node % count) for node in range(3)) == [4, 5, 6]
+
+
+def audit(cons, trigger="TRIGGER audit AFTER UPDATE ON source", rows=500):
+    """Make each update of a new table insert a row into item."""
+    body = "BEGIN INSERT INTO item (name) VALUES (NEW.n); RETURN NULL; END"
+    everywhere(cons, f"CREATE TABLE source AS SELECT generate_series(1, {rows}) AS n")
+    everywhere(cons, f"CREATE FUNCTION audit() RETURNS trigger LANGUAGE plpgsql AS $$ {body} $$")
+    everywhere(cons, f"CREATE {trigger} FOR EACH ROW EXECUTE FUNCTION audit()")
+
+
+@pytest.mark.parametrize(
+    ("trigger", "sql"),
+    [
+        ("TRIGGER audit AFTER UPDATE ON source", "UPDATE source SET n = n"),
+        ("CONSTRAINT TRIGGER audit AFTER UPDATE ON source INITIALLY DEFERRED", "UPDATE source SET n = n"),
+        (None, "DO $$ BEGIN FOR i IN 1..500 LOOP INSERT INTO item (name) VALUES (i); END LOOP; END $$"),
+    ],
+)
+def test_the_inserts_of_routines_share_requests_and_have_a_short_form(cons, requests, monkeypatch, trigger, sql):
+    if trigger is not None:
+        audit(cons, trigger)
+    general, run_general = [], NestedPlan._run_general
+    monkeypatch.setattr(NestedPlan, "_run_general", lambda *given: general.append(1) or run_general(*given))
+    requests.clear()
+    run(cons[0], sql)
+    assert len(requests) < EAGER_STATEMENTS + 30
+    assert len(general) < 100
+    assert run(cons[0], "SELECT lastval()") == [500]
+    assert run(cons[1], "SELECT id FROM item WHERE name = id::text ORDER BY id") == [*range(1, 501)]
+    assert in_turn(cons, "INSERT INTO item DEFAULT VALUES RETURNING id") == [501, 502, 503]
+
+
+@pytest.mark.parametrize("allocation", ["ordered", "blocks"])
+def test_a_routine_that_runs_again_takes_no_value_twice(cons, allocation):
+    """The short form gives up at the duplicate name. The postponed lock of the last row then causes a second run."""
+    everywhere(cons, "CREATE TABLE named (id integer PRIMARY KEY, name integer UNIQUE, value serial)")
+    run(cons[0], f"SET sequence_allocation = {allocation}")
+    run(cons[1], "BEGIN")
+    run(cons[1], "INSERT INTO named VALUES (100, 100, 0)")
+    body = """FOR i IN 1..100 LOOP
+        BEGIN IF i = 100 THEN SET LOCAL lock_timeout = 1; END IF;
+        INSERT INTO named VALUES (i, CASE i WHEN 5 THEN 4 ELSE i END);
+        EXCEPTION WHEN unique_violation OR lock_not_available THEN END; END LOOP"""
+    for sql in ("BEGIN ISOLATION LEVEL READ COMMITTED", f"DO $$ BEGIN {body}; END $$", "COMMIT"):
+        run(cons[0], sql)
+    run(cons[1], "ROLLBACK")
+    assert run(cons[0], "SELECT value FROM named ORDER BY id") == [1, 2, 3, 4, *range(6, 100)]
+
+
+def test_deferred_triggers_fire_again_if_a_postponed_lock_is_busy(cons, monkeypatch):
+    audit(cons, "CONSTRAINT TRIGGER audit AFTER UPDATE ON source INITIALLY DEFERRED", 100)
+    run(cons[1], "BEGIN")
+    run(cons[1], "INSERT INTO item VALUES (90, 'other')")
+    reruns, run_again = [], SessionValues.run_again
+    monkeypatch.setattr(SessionValues, "run_again", lambda values: reruns.append(1) or run_again(values))
+    run(cons[0], "BEGIN")
+    run(cons[0], "UPDATE source SET n = n")
+    with ThreadPoolExecutor() as pool:
+        commit = pool.submit(run, cons[0], "COMMIT")
+        try:
+            eventually(lambda: commit.done() or reruns, "the triggers fire again")
+        finally:
+            run(cons[1], "ROLLBACK")
+        commit.result()
+    assert reruns
+    assert run(cons[2], "SELECT id FROM item WHERE name = id::text ORDER BY id") == [*range(1, 101)]
