@@ -61,8 +61,11 @@ def unique_values_of(store: TableStore) -> Space:
 
 def key_columns(store: TableStore) -> list[int]:
     """The positions of the columns that a foreign key could reference."""
-    plain = (index.positions for index in store.unique_indexes if not index.is_computed)
-    return sorted(set(store.definition.key_positions).union(*plain))
+    columns = set() if store.primary is None else set(store.primary.positions)
+    for index in store.unique_indexes:
+        if not index.is_computed:
+            columns.update(index.positions)
+    return sorted(columns)
 
 
 class LockNeeds:
@@ -133,7 +136,7 @@ class LockNeeds:
         for written, mode in ((updated, UPDATED), (replaced, REPLACED)):
             if written:
                 self.add(store, written, mode)
-        if self._transaction.is_shared(store):
+        if store.unique_indexes and self._transaction.is_shared(store):
             self._add_unique_values(store, changes)
         self._add_references(store, changes, deferred=False)
 

@@ -234,7 +234,7 @@ class SequenceValues:
         """The next value of a durable database, which has written down before that it will not give it again."""
         while True:
             with self._lock:
-                kept = self._kept.setdefault(sequence.id, _Kept())
+                kept = self._kept.get(sequence.id) or self._kept.setdefault(sequence.id, _Kept())
                 if kept.left and kept.increment != sequence.increment:  # uncommitted DDL has changed it
                     kept.left = 0
                 if kept.left:
@@ -328,7 +328,7 @@ class SequenceValues:
                 raise exhausted(sequence)
             first = sequence.minimum if sequence.increment > 0 else sequence.maximum
         room = sequence.maximum - first if sequence.increment > 0 else first - sequence.minimum
-        there = min(number, room // abs(sequence.increment) + 1)
+        there = 1 if number == 1 else min(number, room // abs(sequence.increment) + 1)
         return range(first, first + there * sequence.increment, sequence.increment)
 
     def set(self, sequence_id: int, upcoming: int, increment: int | None = None) -> None:

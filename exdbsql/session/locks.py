@@ -271,7 +271,8 @@ class SessionLocks(LockOwner):
             return rerun
         finally:
             transaction.needs = None
-        self._add_written(transaction, needs)
+        if needs.length != transaction.undo_length:
+            self._add_written(transaction, needs)
         return outcome
 
     def _add_written(self, transaction: Transaction, needs: LockNeeds) -> None:
@@ -312,6 +313,8 @@ class SessionLocks(LockOwner):
 
         One with routines learns its needs step by step. To make progress, it keeps them unless it must wait now.
         """
+        if not needs.keys and needs.earlier is None and self.in_routine:  # `lock_so_far` has taken them
+            return
         wanted, earlier, attempt = self._wanted(needs.keys), needs.earlier, needs.attempt
         if earlier is None and (self.in_routine or needs.has_routines) and self._take_few(wanted):
             return

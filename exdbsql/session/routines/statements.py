@@ -80,6 +80,7 @@ class NestedPlan:
         tables = [dictionary.tables.get(name) for name in planned.tables]
         is_private = not statement.calls_routines and all(table and table.is_temporary for table in tables)
         self._has_shared_rows = planned.locks_rows and not is_private
+        self._only_inserts = planned.shape.kind == "INSERT" and not planned.read_tables
         self.called = statement.procedure and statement.procedure.routine
         if columns != self.columns:
             self.columns = columns
@@ -116,20 +117,25 @@ class NestedPlan:
             and txn.is_plain
             and planned.dictionary is plans.catalog.dictionary
             and self._cache is plans.statements
-            and not locks.contested
             and (
                 txn.isolation != READ_COMMITTED
                 or not activation.is_volatile
                 or (
                     txn.snapshot == self._engine.head[0]
-                    and (not self._consistency.catches_up or self._consistency.has_lease())
+                    and (
+                        not self._consistency.catches_up
+                        or (self._only_inserts and locks.waits)  # its locks reveal each commit that matters to it
+                        or self._consistency.has_lease()
+                    )
                 )
             )
             and (activation.is_volatile or activation.is_ready or activation.caller.running is not None)  # type: ignore[union-attr]
         ):
             if locks.waits:
                 locks.weak[planned.table_locks], locks.active = None, True
-            if (read := planned.read) is not None:
+            if locks.contested or planned.dictionary is not plans.catalog.dictionary:
+                pass  # `WeakLocks` requires that these tests follow the lock
+            elif (read := planned.read) is not None:
                 if (outcome := read(planned.literals, values, txn.snapshot, txn.by_table)) is not None:
                     return outcome
             elif (short := planned.short[LOCKS if locks.waits else 0]) is not None and self._may_be_short(txn):

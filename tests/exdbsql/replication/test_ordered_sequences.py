@@ -11,6 +11,7 @@ from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.engine.txn.session_sequences import SessionValues
+from exdbsql.session.consistency import Consistency
 from exdbsql.session.lock_batch import EAGER_STATEMENTS
 from exdbsql.session.routines.statements import NestedPlan
 from waiting import eventually
@@ -380,3 +381,33 @@ def test_deferred_triggers_fire_again_if_a_postponed_lock_is_busy(cons, monkeypa
         commit.result()
     assert reruns
     assert run(cons[2], "SELECT id FROM item WHERE name = id::text ORDER BY id") == [*range(1, 101)]
+
+
+def test_only_the_statements_of_a_routine_that_read_catch_up(cons, monkeypatch):
+    checks, has_lease = [], Consistency.has_lease
+    monkeypatch.setattr(Consistency, "has_lease", lambda self: checks.append(1) or has_lease(self))
+    loop = "DO $$ BEGIN FOR i IN 1..200 LOOP INSERT INTO item (name) VALUES ({}); END LOOP; END $$"
+    run(cons[0], "BEGIN ISOLATION LEVEL READ COMMITTED")
+    run(cons[0], loop.format("i"))
+    assert len(checks) < 20
+    run(cons[0], loop.format("(SELECT 1 FROM item WHERE id = i)"))
+    assert len(checks) > 100
+
+
+@pytest.mark.parametrize(
+    ("change", "state"), [("DELETE FROM item WHERE id = 2", "23503"), ("INSERT INTO child VALUES (100, 1)", "23505")]
+)
+def test_the_locks_of_a_routines_inserts_reveal_other_commits(shared, cons, change, state):
+    everywhere(cons, "INSERT INTO item VALUES (1), (2)")
+    everywhere(cons, "CREATE TABLE child (id integer PRIMARY KEY, item integer REFERENCES item)")
+    databases = shared.databases.values()
+    body = "FOR i IN 1..100 LOOP INSERT INTO child VALUES (i, 1 + i / 100); END LOOP"
+    run(cons[1], "BEGIN")
+    run(cons[1], change)
+    with ThreadPoolExecutor() as pool:
+        loop = pool.submit(run, cons[0], f"DO $$ BEGIN {body}; END $$")
+        try:
+            eventually(lambda: loop.done() or any(not one.granted for db in databases for one in db.locks.listing()))
+        finally:
+            run(cons[1], "COMMIT")
+        assert loop.exception().sqlstate == state
