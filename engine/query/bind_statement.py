@@ -8,6 +8,7 @@ from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.binder import literal_lists, routine_calls
 from exdbsql.engine.query.binder.dml import ChangeBinder
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.limits import without_needless_limit
 from exdbsql.engine.query.binder.merge import bind_merge
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.binder.with_clause import CommonTables
@@ -36,9 +37,13 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
         results = () if context.variables is None else context.variables.results
         plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None), results))
         optimised = optimise(without_unused_outputs(plan) if context.has_queries_in_from else plan, statistics)
+        if context.variables is not None and context.variables.variables.row_limit:
+            optimised = without_needless_limit(optimised)
         bound = BoundStatement("select", query=optimised, columns=output_columns(plan))
     else:
         bound = _with_changes(tree, context, statistics)
+    if context.variables is not None and context.variables.variables.reads_statement_start:
+        bound = replace(bound, reads_statement_start=True)
     literal_lists.settle(context)
     if context.is_isolated:
         require_isolated(evaluated_parts(bound))

@@ -581,7 +581,7 @@ def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[TableStor
 
 
 def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | None:
-    read = compile_read(bound.query, *arguments)
+    read = None if bound.reads_statement_start else compile_read(bound.query, *arguments)
     return None if read is None else with_shortest_reals(read, [column.type for column in bound.columns])
 
 

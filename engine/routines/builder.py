@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.ir.expressions import Call, Expr, Param
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.routines import parts
@@ -261,7 +261,7 @@ class Builder:
                 variables = VisibleVariables(sql, environment.on_conflict)
                 with suppress(Error):  # It is an error only if the expression is reached.
                     simple = bind_simple(sql, variables, environment.host.names(), declared)
-                    if simple is not None and simple.is_independent and (simple.uses or not _divides(simple.expr)):
+                    if simple is not None and _may_be_inlined(simple):
                         self.facts.bound[sql] = simple
         return self.facts.bound[sql]
 
@@ -316,6 +316,18 @@ class Builder:
 def tuple_of(sources: Sequence[str]) -> str:
     """The source of a tuple."""
     return f"({''.join(f'{source}, ' for source in sources)})"
+
+
+def _may_be_inlined(simple: Simple) -> bool:
+    """A literal with a date must be read when it is reached, under the TimeZone and DateStyle of that moment."""
+    has_date = any(
+        isinstance(part, Const) and part.value is not None and _has_date(part.type) for part in walk(simple.expr)
+    )
+    return simple.is_independent and not has_date and bool(simple.uses or not _divides(simple.expr))
+
+
+def _has_date(kind: SqlType | None) -> bool:
+    return kind is not None and (kind.element or kind).is_temporal
 
 
 def _divides(expr: Expr) -> bool:

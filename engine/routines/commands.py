@@ -37,11 +37,18 @@ class Commands:
 
     # shared parts
 
-    def run(self, query: nodes.Query, finish: results.Finish | None, may_have_several: bool = False) -> str:
-        """Source that runs a query."""
+    def run(
+        self,
+        query: nodes.Query,
+        finish: results.Finish | None,
+        may_have_several: bool = False,
+        row_limit: int | None = None,
+    ) -> str:
+        """Source that runs a query. As in PostgreSQL, `row_limit` does not apply to EXECUTE."""
         builder = self.builder
         if isinstance(query, nodes.Sql):
-            return f"{builder.constant(Embedded(self.environment, query, finish))}.run(txn, {builder.inputs(query)})"
+            embedded = Embedded(self.environment, query, finish, row_limit)
+            return f"{builder.constant(embedded)}.run(txn, {builder.inputs(query)})"
         inputs = [builder.value(query.command, TEXT).source, *map(self.typed, query.using)]
         return f"{builder.constant(Dynamic(self.environment, finish, may_have_several))}.run(txn, {tuple_of(inputs)})"
 
@@ -114,13 +121,14 @@ class Commands:
     def execute(self, node: nodes.Execute) -> None:
         query = node.query
         is_static = isinstance(query, nodes.Sql)
+        words = first_keywords(query.text, 2) if isinstance(query, nodes.Sql) else ()
         if node.targets:
+            row_limit = None if words[:1] == ("EXPLAIN",) else 2 if node.is_strict else 1
             finish = results.into(self.targets(node.targets), node, self.environment.prints_strict_parameters)
-            count, row = self.counted_pair(self.run(query, finish, True))
+            count, row = self.counted_pair(self.run(query, finish, True, row_limit))
             self.store_row(node.targets, row)
         else:
             count = self.builder.kept(self.run(query, results.changed if is_static else results.counted, True))
-        words = first_keywords(query.text, 2) if isinstance(query, nodes.Sql) else ()
         if words == ("SET", "TRANSACTION"):
             self.builder.add(f"{NEW_TRANSACTION}{self.host}.transaction(txn)")
         self.count(count, sets_found=any(word in _SETTING_FOUND for word in words[:1]))

@@ -39,8 +39,8 @@ class Embedded:
     Without `finish` it is not run. The result is then the prepared statement with its values.
     """
 
-    def __init__(self, environment: Environment, sql: Sql, finish: Finish | None) -> None:
-        self._environment, self._sql, self._finish = environment, sql, finish
+    def __init__(self, environment: Environment, sql: Sql, finish: Finish | None, row_limit: int | None = None) -> None:
+        self._environment, self._sql, self._finish, self._row_limit = environment, sql, finish, row_limit
         self._records = [at for at, one in enumerate(inputs_of(sql)) if one.variable.is_dynamic]
         self._by_shapes: dict[tuple[Shape | None, ...], RowFunction] = {}
         self.run: RowFunction = self._select
@@ -61,6 +61,7 @@ class Embedded:
         return function(txn, inputs)
 
     def _prepared(self, variables: VisibleVariables) -> RowFunction:
+        variables.row_limit = self._row_limit
         return _statement(self._environment, self._sql.text, variables, self._sql.shown, self._finish)
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from exdbsql.engine.query.binder.simple_expressions import bind_expression
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.routines.casts import Casts
-from exdbsql.engine.txn.routine_host import RoutineHost, Variable
+from exdbsql.engine.txn.routine_host import RoutineHost, Variable, Variables
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.search_path import ALL_NAMES, Names, looked_up
@@ -59,7 +59,7 @@ def unassigned(name: str) -> OperationalError:
     )
 
 
-class VisibleVariables:
+class VisibleVariables(Variables):
     """The `Variables` of embedded SQL. `shapes` has the current shape of each ``record`` among its inputs."""
 
     def __init__(self, sql: nodes.Sql, on_conflict: str, shapes: Sequence[Shape | None] = ()) -> None:
@@ -94,7 +94,7 @@ class VisibleVariables:
         return found and found[0]
 
 
-class Parameters:
+class Parameters(Variables):
     """The `Variables` of EXECUTE, which are the values after USING."""
 
     on_conflict = "error"

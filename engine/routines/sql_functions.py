@@ -76,7 +76,7 @@ class _SqlFunction:
         if (word := "".join(first_keywords(text, 1))) in _TRANSACTION_CONTROL:
             raise NotSupportedError(f"{word} is not allowed in an SQL function")
         takes_one_row = self._has_result and not routine.returns_set and at == len(self._texts) - 1
-        arguments = SqlArguments(self._call, takes_one_row=takes_one_row)
+        arguments = SqlArguments(self._call, 1 if takes_one_row and word != "EXPLAIN" else None)
         made = self._statements[at] = self._host.prepare(text, arguments, read_only=routine.volatility != "volatile")
         return made
 

@@ -48,6 +48,7 @@ from exdbsql.schema.sqlstate import NO_ACTIVE_SQL_TRANSACTION, READ_ONLY_SQL_TRA
 if TYPE_CHECKING:
     from exdbsql.engine.txn.lock_needs import LockNeeds
     from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.statement_start import StatementStart
 
 _FEW: Final = 8
 """Up to this number of rows, separate checks are faster than the check of a batch."""
@@ -103,6 +104,7 @@ class Transaction(Reads):
         has_savepoints: whether completed statements may be undone. Otherwise a fast path need not log its write.
         suspension: that of the innermost statement whose routine is running statements, or None.
         later: the snapshot and position that the routines of the running statement have reached, or None.
+        statement_start: what a routine that is not volatile must read, or None if no running statement writes.
         deferred_events: the events of deferred triggers, or None.
         trigger_depth: the number of triggers that are running.
         changing: the tables whose triggers are firing.
@@ -127,6 +129,7 @@ class Transaction(Reads):
     placed_moves: tuple[list[Move], ...] = ()
     suspension: Suspension | None = None
     later: tuple[int, int] | None = None
+    statement_start: "StatementStart | None" = None
     deferred_events: DeferredEvents | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()

@@ -161,6 +161,7 @@ _RESTRICTED: Final = {
         "on",
         reason="A backslash always escapes a quote in E'...' strings.",
     ),
+    "plpgsql.extra_errors": only(text("none"), "", reason="PL/pgSQL has no additional checks."),
     "transform_null_equals": only(boolean("off"), reason="Write IS NULL."),
     **dict.fromkeys(
         ("idle_session_timeout", "transaction_timeout"),

@@ -13,6 +13,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
 from exdbsql.schema.changes.action_order import in_steps, in_valid_order
 from exdbsql.schema.changes.alter_rules import (
@@ -24,7 +25,7 @@ from exdbsql.schema.changes.alter_rules import (
 )
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.table_changes import release_sequences, sequence_users, with_own_sequence
-from exdbsql.schema.changes.trigger_changes import set_firing
+from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
 from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.changes.view_dependencies import (
     RelationChange,
@@ -234,6 +235,8 @@ def _check_storage_setting(dictionary: "Dictionary", table: Table, action: Stora
 
 
 def _drop_constraint(dictionary: "Dictionary", table: Table, action: DropConstraint) -> "Dictionary":
+    if action.name not in table.constraint_names:
+        require_no_constraint_trigger(dictionary, table, bare_name(action.name))
     if action.if_exists and action.name not in table.constraint_names:
         return dictionary
     _require_constraint(table, action.name)

@@ -169,6 +169,18 @@ def drop_trigger(dictionary: "Dictionary", statement: ddl.DropTrigger) -> "Dicti
     return with_triggers(dictionary, statement.relation, others)
 
 
+def require_no_constraint_trigger(dictionary: "Dictionary", table: Table, name: str) -> None:
+    """Raise 2BP01 for DROP CONSTRAINT of a constraint trigger, as PostgreSQL does."""
+    found, _ = _split(dictionary, table.name, name)
+    if found is not None and found.is_constraint:
+        what = f"{name} on table {bare_name(table.name)}"
+        raise ProgrammingError(
+            f"cannot drop constraint {what} because trigger {what} requires it",
+            sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+            hint=f"You can drop trigger {what} instead.",
+        )
+
+
 def rename_trigger(dictionary: "Dictionary", statement: ddl.AlterTrigger) -> "Dictionary":
     """The dictionary with another name of a trigger."""
     old, others = _existing(dictionary, statement.relation, statement.name, statement.role)

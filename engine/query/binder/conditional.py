@@ -28,6 +28,7 @@ def case(binder: ExpressionBinder, node: syntax.Case) -> Expr:
         tested = [operators.boolean(binder.context, when.condition, test, "CASE/WHEN") for when, test in pairs]
     results = [binder.bind(when.result) for when in node.whens]
     results.append(null() if node.default is None else binder.bind(node.default))
+    _refuse_sets(binder, node, [*([] if operand is None else [operand]), *tested, *results], "CASE")
     results, target = _unified(binder, node, results, "CASE")
 
     def cases(conditions: list[Expr]) -> Expr:
@@ -40,6 +41,14 @@ def case(binder: ExpressionBinder, node: syntax.Case) -> Expr:
         operands = [operand, *[binder.bind(node.operand) for _ in tested[1:]]]
         return cases(_equalities(binder, node, operands, tested))
     return evaluated_once(operand, lambda same: cases(_equalities(binder, node, [same] * len(tested), tested)))
+
+
+def _refuse_sets(binder: ExpressionBinder, node: syntax.Expression, parts: Sequence[Expr], what: str) -> None:
+    """A set-returning function would run even in a branch that is not taken."""
+    if binder.sets is not None and binder.sets.used_in(parts):
+        hint = "You might be able to move the set-returning function into a LATERAL FROM item."
+        message = f"set-returning functions are not allowed in {what}"
+        raise binder.context.error(node, message, sqlstate.FEATURE_NOT_SUPPORTED, hint)
 
 
 def _unified(
@@ -65,6 +74,7 @@ def _equalities(
 def coalesce(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """COALESCE."""
     args, target = _unified(binder, node, [binder.bind(a) for a in node.args], "COALESCE")
+    _refuse_sets(binder, node, args, "COALESCE")
     first = next((i for i, a in enumerate(args) if not a.nullable), len(args) - 1)
     args = args[: first + 1]  # nothing behind a value that is never NULL counts
     return args[0] if len(args) == 1 else Coalesce(target, args[-1].nullable, tuple(args))

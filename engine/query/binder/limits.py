@@ -3,12 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Coalesce, Const, Expr
-from exdbsql.engine.query.ir.plan import Limit, LimitWithTies, OrderColumn, Plan
+from exdbsql.engine.query.ir.plan import (
+    Aggregate,
+    Cut,
+    Filter,
+    Limit,
+    LimitWithTies,
+    OneRow,
+    OrderColumn,
+    Plan,
+    PointAccess,
+    Project,
+    Scan,
+)
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.scope import Scope
@@ -47,6 +59,9 @@ class Limits:
             raise context.error(node.limit, message, sqlstate.SYNTAX_ERROR)
         if node.with_ties and limit is None:
             raise context.error(node.limit, "row count cannot be null in FETCH FIRST ... WITH TIES clause", "2201W")
+        most = context.variables.variables.row_limit if context.variables and node is context.tree else None
+        if most is not None and not node.with_ties:
+            limit = _at_most(limit, most)
         return cls(limit, count(node.offset, "OFFSET"), node.with_ties)
 
     def applied(self, plan: Plan, order: Sequence[OrderColumn]) -> Plan:
@@ -65,3 +80,32 @@ class Limits:
             Coalesce(BIGINT, False, (e, Const(BIGINT, False, n))) for e, n in ((self.limit, _MOST), (self.offset, 0))
         )
         return Limits(Call(BIGINT, False, "+", f"min({{0}} + {{1}}, {_MOST})", counts), None, self.with_ties)
+
+
+def _at_most(limit: Expr | None, most: int) -> Expr:
+    """The smaller count. A negative one stays an error."""
+    if limit is None:
+        return Const(BIGINT, False, most)
+    if isinstance(limit, Const) and limit.value is not None:
+        return Const(BIGINT, False, min(limit.value, most))
+    given = Coalesce(BIGINT, False, (limit, Const(BIGINT, False, most)))
+    return Call(BIGINT, False, "least", f"min({{0}}, {most})", (given,))
+
+
+def without_needless_limit(plan: Plan) -> Plan:
+    """Remove the outer LIMIT of an optimized query that has at most one row. Its code is then shorter."""
+    match plan:
+        case Limit(limit=Const(value=1 | 2), offset=None) if _has_at_most_one_row(plan.child):
+            return replace(plan, limit=None) if plan.locks else plan.child
+        case Cut() | Project() | Limit():
+            return replace(plan, child=without_needless_limit(plan.child))
+    return plan
+
+
+def _has_at_most_one_row(plan: Plan) -> bool:
+    match plan:
+        case Project() | Filter():
+            return _has_at_most_one_row(plan.child)
+        case Aggregate():
+            return not plan.keys
+    return isinstance(plan, OneRow) or (isinstance(plan, Scan) and isinstance(plan.access, PointAccess))

@@ -17,6 +17,7 @@ from exdbsql.engine.query.codegen.triggered_changes import TriggeredChangeCompil
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Update
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
+from exdbsql.engine.txn.statement_start import with_statement_start
 from exdbsql.schema.base.decimal_context import NumericContext
 
 _MANY: Final = 20
@@ -35,8 +36,9 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     """Generate and compile the function of a bound statement."""
     module = Module(database, folds=True)
     module.pipelined.analyse(bound)
-    routines = called_routines(evaluated_parts(bound)) if database.dictionary.routines else ()
-    if calls_volatile := any(routine.volatility == "volatile" for routine in routines):
+    routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
+    calls_volatile = any(routine.volatility == "volatile" for routine in routines)
+    if calls_volatile or bound.reads_statement_start:
         use_statement_reads(module, bound)
     rows = RowsCompiler(module)
     if isinstance(bound.change, (Update, Delete)):
@@ -47,7 +49,10 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     else:
         assert bound.query is not None
         result = rows.rows(bound.query, module.root)
-    return _compiled(module, result, has_changes=bool(bound.changes))
+    compiled = _compiled(module, result, has_changes=bool(bound.changes))
+    if (bound.changes or calls_volatile) and any(routine.volatility != "volatile" for routine in routines):
+        return CompiledFunction(compiled.source, with_statement_start(compiled.call))
+    return compiled
 
 
 def compile_stream(bound: BoundStatement, database: Catalog) -> Callable[[Any, tuple[Any, ...]], Any] | None:

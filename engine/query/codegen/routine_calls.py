@@ -22,11 +22,15 @@ if TYPE_CHECKING:
 
 
 def use_statement_reads(module: Module, bound: BoundStatement) -> None:
-    """Hide from a statement's scans all that is written after its start."""
+    """Hide from a statement's scans all that is written after its start, or after that of the calling statement."""
     tables = {part.table for part in walk(evaluated_parts(bound)) if isinstance(part, Scan)}
     if tables and module.reader == "txn":
-        made = f"{module.bind('StatementReads', StatementReads)}(txn, {module.bind('tables', tables)})"
-        module.reader = module.root.assign("reader", made)
+        make = (
+            "txn.statement_start.reader"
+            if bound.reads_statement_start
+            else module.bind("StatementReads", StatementReads)
+        )
+        module.reader = module.root.assign("reader", f"{make}(txn, {module.bind('tables', tables)})")
 
 
 def call_code(compiler: ExpressionCompiler, call: Call) -> str:

@@ -178,6 +178,7 @@ class BoundStatement:
     """A bound query or DML statement.
 
     `tables` holds the CTEs by number if any part modifies data. A read-only query has them in its plan.
+    `reads_statement_start` is that of a routine's `Variables`.
     """
 
     kind: str
@@ -185,6 +186,7 @@ class BoundStatement:
     change: Change | None = None
     columns: tuple[OutputColumn, ...] = field(default=())
     tables: tuple[tuple[int, Plan | Change], ...] = ()
+    reads_statement_start: bool = False
 
     @property
     def changes(self) -> list[Change]:

@@ -125,11 +125,8 @@ class StatementContext:
         context.placeholders.count = len(context.slots)
         for variable in variables.uses:
             context.variable(variable)
-        if isinstance(arguments := variables.variables, SqlArguments):
-            if arguments.has_stored_names:
-                context.use_stored_names()
-            if arguments.takes_one_row and isinstance(parsed.tree, syntax.Query) and parsed.tree.limit is None:
-                parsed.tree.limit = syntax.Number(-1, "1")
+        if isinstance(arguments := variables.variables, SqlArguments) and arguments.has_stored_names:
+            context.use_stored_names()
         return context
 
     @property

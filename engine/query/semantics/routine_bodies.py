@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from exdbsql.engine.txn.routine_host import RoutineCall, Variable
+from exdbsql.engine.txn.routine_host import RoutineCall, Variable, Variables
 from exdbsql.schema.base.statements import StatementText, split_statements
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.routines import Routine
@@ -24,19 +24,18 @@ def own_path(routine: Routine) -> SearchPath:
     return SearchPath(database, tuple(one for one in schemas if one != "$user"), is_stored=True)
 
 
-class SqlArguments:
+class SqlArguments(Variables):
     """The inputs of a call as `Variables`. Their keys are their positions.
 
     Attributes:
         has_stored_names: whether the names of the body were resolved when the routine was created.
-        takes_one_row: whether a query may stop after its first row.
     """
 
     on_conflict = "use_column"
 
-    def __init__(self, call: RoutineCall, *, takes_one_row: bool = False) -> None:
+    def __init__(self, call: RoutineCall, row_limit: int | None = None) -> None:
         self.has_stored_names = call.routine.body_form != "string"
-        self.takes_one_row = takes_one_row
+        self.row_limit = row_limit
         pairs = zip(call.routine.arguments, call.argument_types, strict=True)
         inputs = [(one.name, kind) for one, kind in pairs if one.mode not in ("out", "table")]
         self._name = bare_name(call.routine.name)

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.statement_start import StatementStart
 from exdbsql.engine.txn.triggers import deferred
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, Transition, applying, fire
 from exdbsql.engine.txn.triggers.references import fire_with_references
@@ -70,14 +71,15 @@ class TriggeredStatement:
 
     def __enter__(self) -> Self:
         txn = self.txn
-        self._before = txn.changing, txn.has_savepoints, txn.trigger_depth, txn.deferred_events
+        self._before = txn.changing, txn.has_savepoints, txn.trigger_depth, txn.deferred_events, txn.statement_start
+        txn.statement_start = StatementStart(txn)
         txn.changing += self._names
         txn.has_savepoints = True
         return self
 
     def __exit__(self, kind: object, error: object, traceback: object) -> None:
         txn = self.txn
-        txn.changing, txn.has_savepoints, txn.trigger_depth, events = self._before
+        txn.changing, txn.has_savepoints, txn.trigger_depth, events, txn.statement_start = self._before
         if kind is not None:
             txn.deferred_events = events
             self.writes.undo()

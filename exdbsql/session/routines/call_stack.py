@@ -45,6 +45,7 @@ class Activation:
         depth: the number of running routines.
         frames: the estimated Python frames in its segment. Before it runs, only those of the call itself.
         is_volatile: whether its statements take new snapshots.
+        is_series: whether it only calls the triggers of a statement.
         is_ready: whether the transaction is between statements while the routine's own code runs.
         saved: what ending the suspension restores, if this call has suspended a statement.
         running: its statement that may call routines, or None.
@@ -56,7 +57,7 @@ class Activation:
     caller: "Activation | None"
     depth: int
     is_volatile: bool
-    is_ready = may_commit = False
+    is_ready = may_commit = is_series = False
     saved: tuple[Suspension | None, Any] | None = None
     running: PlannedStatement | str | None = None
     tables = NO_TABLES
@@ -85,8 +86,11 @@ class CallStack:
         depth = activation.depth = caller.depth + 1
         if txn.needs is not None:
             txn.needs.has_routines = True
+        start = txn.statement_start
         try:
             self.top = activation
+            if start is not None and activation.is_volatile and not activation.is_series:
+                txn.statement_start = None
             if depth == 1:
                 if txn.former is not None and txn.given_values.path != self._session.block.given_values.path:
                     raise ConflictError("a routine cannot run again, because the role or the search path has changed")
@@ -105,6 +109,8 @@ class CallStack:
             raise
         finally:
             self.top = caller
+            if start is not None:
+                txn.statement_start = start
             if depth == 1:
                 self._locks.in_routine, self.unused = False, None
             if activation.saved is not None:

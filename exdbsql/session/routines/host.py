@@ -42,6 +42,7 @@ from exdbsql.session.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.routines.call_stack import Activation, CallStack, too_deep
 from exdbsql.session.routines.functions import SessionFunction
+from exdbsql.session.routines.non_volatile import NonVolatilePlan
 from exdbsql.session.routines.statements import NestedPlan
 from exdbsql.session.routines.utilities import NestedUtility, columns_of
 
@@ -80,7 +81,7 @@ class SessionHost:
     def in_series(self, txn: Transaction, work: Callable[[Transaction], None]) -> None:
         """Run `work`, which only calls routines. They are treated as the expressions of a volatile routine are."""
         activation = Activation()
-        activation.is_volatile = True
+        activation.is_volatile = activation.is_series = True
         self.stack.run(activation, work, txn, ())
 
     def _function(self, call: RoutineCall | TriggerCall) -> SessionFunction:
@@ -166,7 +167,8 @@ class SessionHost:
         control, query = parse_control(sql), None
         if control is None and not is_ddl(first_keywords(sql)):
             try:
-                return NestedPlan(self.session, self.stack, sql, variables, read_only, results, is_dynamic)
+                kind = NonVolatilePlan if read_only else NestedPlan
+                return kind(self.session, self.stack, sql, variables, read_only, results, is_dynamic)
             except ProgrammingError as error:
                 if (control := read_refused(sql, error)) is None:
                     raise

@@ -22,7 +22,7 @@ VALUES = {
 
 class Variables:
     def __init__(self, on_conflict="error"):
-        self.on_conflict = on_conflict
+        self.on_conflict, self.row_limit, self.reads_statement_start = on_conflict, None, False
 
     def named(self, parts):
         return (Variable(parts[0], VALUES[parts[0]][0]), 1) if parts[0] in VALUES else None

@@ -365,3 +365,23 @@ def test_a_deferred_trigger_has_its_effects_once(s):
     s.repeat(10, "BEGIN", "INSERT INTO item (n) VALUES (0)", "COMMIT")
     assert [len(con.take_notices()) for con in s.all] == [10] * 3
     assert s.run(s.one, "SELECT n FROM c WHERE id = 3") == [(30,)]
+
+
+@pytest.mark.parametrize("clause", ["FOR UPDATE", "FOR UPDATE SKIP LOCKED"])
+def test_select_into_locks_only_its_row(s, clause):
+    body = f"DECLARE v integer; BEGIN SELECT id INTO v FROM c WHERE n = 0 ORDER BY id {clause}; RETURN v; END"
+    s.define("FUNCTION take() RETURNS integer", body)
+    assert s.run(s.one, "BEGIN", "SELECT take()") == [(1,)]
+    assert s.run(s.two, "SELECT id FROM c ORDER BY id FOR UPDATE SKIP LOCKED") == [(2,), (3,)]
+    if "SKIP" in clause:
+        assert s.run(s.two, "SELECT take()") == [(2,)]
+    else:
+        taken = s.blocked(s.two, "SELECT take()")
+        s.run(s.one, "UPDATE c SET n = 1 WHERE id = 1", "COMMIT")
+        assert taken() == [(2,)]
+
+
+def test_select_into_by_key_locks_its_row(s):
+    s.run(s.one, "BEGIN", "DO $$ DECLARE v integer; BEGIN SELECT n INTO v FROM c WHERE id = 2 FOR UPDATE; END $$")
+    s.run(s.one, "DO $$ DECLARE v integer; BEGIN SELECT n INTO v FROM c WHERE id = 3 FOR UPDATE SKIP LOCKED; END $$")
+    assert s.run(s.two, "SELECT id FROM c FOR UPDATE SKIP LOCKED") == [(1,)]

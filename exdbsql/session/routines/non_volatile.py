@@ -1,0 +1,29 @@
+"""The queries of STABLE and IMMUTABLE routines, which must not see the writes of the calling statement."""
+
+from copy import copy
+from typing import Any
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.session.routines.statements import NestedPlan
+
+
+class NonVolatilePlan(NestedPlan):
+    """A query with a second plan, for tables that the calling statement has changed."""
+
+    _at_start: NestedPlan | None = None
+
+    def run(self, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
+        """As `NestedPlan.run`."""
+        start = txn.statement_start
+        if start is None or not start.has_changed(txn, self.plan().tables):
+            return NestedPlan.run(self, txn, values)
+        if self._at_start is None:
+            variables = copy(self._variables)
+            variables.reads_statement_start = True
+            self._at_start = NestedPlan(self._session, self._stack, self.sql, variables, True, self._results)
+        self._at_start.plan()
+        given = dict(zip(self.uses, values, strict=False))
+        if not given.keys() >= set(self._at_start.uses):
+            return NestedPlan.run(self, txn, values)  # It reports that DDL has changed the variables.
+        return self._at_start.run(txn, tuple([given[variable] for variable in self._at_start.uses]))
