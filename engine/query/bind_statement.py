@@ -38,7 +38,7 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
         plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None), results))
         optimised = optimise(without_unused_outputs(plan) if context.has_queries_in_from else plan, statistics)
         if context.variables is not None and context.variables.variables.row_limit:
-            optimised = without_needless_limit(optimised)
+            optimised = without_needless_limit(optimised, database)
         bound = BoundStatement("select", query=optimised, columns=output_columns(plan))
     else:
         bound = _with_changes(tree, context, statistics)

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.ir.expressions import Call, Coalesce, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Coalesce, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Cut,
@@ -20,6 +21,7 @@ from exdbsql.engine.query.ir.plan import (
     PointAccess,
     Project,
     Scan,
+    SeekAccess,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics import operators
@@ -92,20 +94,23 @@ def _at_most(limit: Expr | None, most: int) -> Expr:
     return Call(BIGINT, False, "least", f"min({{0}}, {most})", (given,))
 
 
-def without_needless_limit(plan: Plan) -> Plan:
+def without_needless_limit(plan: Plan, database: Catalog) -> Plan:
     """Remove the outer LIMIT of an optimized query that has at most one row. Its code is then shorter."""
     match plan:
-        case Limit(limit=Const(value=1 | 2), offset=None) if _has_at_most_one_row(plan.child):
+        case Limit(limit=Const(value=1 | 2), offset=None) if _has_at_most_one_row(plan.child, database):
             return replace(plan, limit=None) if plan.locks else plan.child
         case Cut() | Project() | Limit():
-            return replace(plan, child=without_needless_limit(plan.child))
+            return replace(plan, child=without_needless_limit(plan.child, database))
     return plan
 
 
-def _has_at_most_one_row(plan: Plan) -> bool:
+def _has_at_most_one_row(plan: Plan, database: Catalog) -> bool:
     match plan:
         case Project() | Filter():
-            return _has_at_most_one_row(plan.child)
+            return _has_at_most_one_row(plan.child, database)
         case Aggregate():
             return not plan.keys
+        case Scan(access=SeekAccess(index=name, key=key)) if all(isinstance(part, Param) for part in key):
+            store = database.table(plan.table)
+            return store.indexes[name].unique and not store.deferrable_keys
     return isinstance(plan, OneRow) or (isinstance(plan, Scan) and isinstance(plan.access, PointAccess))

@@ -48,7 +48,7 @@ def test_keys_ignore_the_session_and_survive_a_restart(tmp_path):
         assert state(con, "INSERT INTO public.t VALUES (3, '2020-01-01 01:00+00')") == "23505"
     with connect(tmp_path / "db") as con:
         query = "SELECT id FROM t WHERE app.key(at) = '2020-01-02'"
-        assert "t_expr_idx" in str(con.execute(f"EXPLAIN {query}").fetchall())
+        assert "t_key_idx" in str(con.execute(f"EXPLAIN {query}").fetchall())
         assert con.execute(query).fetchall() == [(2,)]
 
 
