@@ -10,6 +10,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
+from exdbsql.engine.query.ir.expressions import Call
 from exdbsql.engine.query.ir.plan import CteScan, Plan, Scan, Values, walk
 from exdbsql.engine.query.ir.statements import (
     BoundStatement,
@@ -42,7 +43,7 @@ class TriggeredChangeCompiler(ChangeCompiler):
         self._bound, module, frame = bound, self.module, self.frame
         self._targets = {id(change): module.bind("target", self._target(change)) for change in bound.changes}
         for change in bound.changes:
-            if isinstance(change, Insert) and _calls_volatile(change.source):
+            if isinstance(change, Insert) and _computes_singly(change, change.source):
                 module.pipelined.stream(change.source)
         if _reads_after_writes(bound):
             use_statement_reads(module, bound)
@@ -108,7 +109,7 @@ class TriggeredChangeCompiler(ChangeCompiler):
         return name
 
     def _insert_rows(self, change: Insert, target: str) -> str:
-        is_lazy = _calls_volatile(change.source)
+        is_lazy = _computes_singly(change, change.source)
         rows = self.frame.assign(
             "new_rows", (self._on_demand if is_lazy else self.rows.rows)(change.source, self.frame)
         )
@@ -154,7 +155,7 @@ class TriggeredChangeCompiler(ChangeCompiler):
         key = self.rows.tuple_of(change.key, frame) if is_view else self._key(change.key)
         new = self.rows.tuple_of(change.new_row, frame) if isinstance(change, Update) else "None"
         found = f"({', '.join([key, new, *others.values()])}) {self.rows.streams.joined(clauses)}"
-        is_lazy = isinstance(change, Update) and _calls_volatile(change.new_row)
+        is_lazy = isinstance(change, Update) and _computes_singly(change, change.new_row)
         items = frame.assign("items", f"({found})" if is_lazy else f"[{found}]")
         if change.may_repeat and not is_view:
             frame.add(f"{items} = first_items({items})" if is_lazy else f"{items} = list(first_items({items}))")
@@ -179,9 +180,18 @@ class TriggeredChangeCompiler(ChangeCompiler):
         )
 
 
-def _calls_volatile(value: object) -> bool:
-    """Whether a routine computes new values that may depend on the rows written so far."""
-    return any(routine.volatility == "volatile" for routine in called_routines(value))
+def _computes_singly(change: Insert | Update, values: object) -> bool:
+    """Whether a new row may be computed only after the previous one is written.
+
+    A volatile routine may read the earlier rows, and a row trigger may call ``currval`` or use the same sequence.
+    """
+    if any(routine.volatility == "volatile" for routine in called_routines(values)):
+        return True
+    triggers = () if change.row.firing is None else change.row.firing.own.triggers
+    event = "INSERT" if isinstance(change, Insert) else "UPDATE"
+    return any(one.for_each_row and one.timing != "AFTER" and event in one.events for one, _ in triggers) and any(
+        isinstance(part, Call) and part.name == "nextval" for part in walk(values)
+    )
 
 
 def _reads_after_writes(bound: BoundStatement) -> bool:
