@@ -53,9 +53,10 @@ _KNOWN: Final[dict[type, frozenset[str]]] = {
 
 
 def only_known(value: Any, *others: str) -> bool:
-    """Whether a value has nothing in the fields that the fast paths do not know; `others` are fields that the caller knows."""
+    """Whether the fields that neither the fast paths nor `others` list are empty, or true if that is their default."""
     known = _KNOWN[type(value)]
-    return all(f.name in known or f.name in others or not getattr(value, f.name) for f in fields(value))
+    unknown = (f for f in fields(value) if f.name not in known and f.name not in others)
+    return all(bool(getattr(value, f.name)) is (f.default is True) for f in unknown)
 
 
 def is_harmless(parts: Any) -> bool:
