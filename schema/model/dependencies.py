@@ -10,7 +10,8 @@
 | ``("type", n)``, ``("schema", n)``, ``("database", n)``, ``("role", n)`` | that object |
 | ``("routine", n)`` | the overloads of a name, apart from their bodies, or that there are none |
 
-The terms "id", "key name", "constraint name", "parent", "materialized" and "indexed calls" only serve to find entries.
+The terms "id", "key name", "constraint name", "parent", "materialized", "indexed calls" and "all fields" only serve to
+find entries.
 
 `structural_terms` reads the fields of a definition. `textual_terms` parses its SQL text, so a delta carries its result.
 """
@@ -64,6 +65,8 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
             yield from _type_terms(parts_of(value))
         case "indexes":
             yield "columns", value.table
+        case "views" if ").*" in value.query:
+            yield ("all fields",)
         case "sequences":
             yield "id", value.id
             if value.owned_by is not None:

@@ -29,7 +29,9 @@ from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.wire import column_to_wire
 
 NUMBERED_PARTS: Final = ("tables", "sequences", "roles")
-_ONLY_FOR_LOOKUPS: Final = frozenset(("id", "key name", "constraint name", "parent", "materialized", "indexed calls"))
+_ONLY_FOR_LOOKUPS: Final = frozenset(
+    ("id", "key name", "constraint name", "parent", "materialized", "indexed calls", "all fields")
+)
 _OWNED_KINDS: Final = {"tables": "table", "sequences": "sequence", "views": "view", "types": "type"}
 _NEEDED_BY_DDL: Final = ("CREATE", "USAGE", "REFERENCES", "TRIGGER", "EXECUTE")
 _NOUNS: Final = {
