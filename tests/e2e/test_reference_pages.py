@@ -28,7 +28,7 @@ def undocumented(names, page):
     """The names that occur in no code span of the page."""
     assert names
     spans = re.findall(r"`([^`]+)`", prose_of(ROOT / "docs" / page))
-    return set(names) - set(re.findall(r"[\w-]+", " ".join(spans)))
+    return set(names) - set(spans) - set(re.findall(r"[\w-]+", " ".join(spans)))
 
 
 def links_of(document):

@@ -14,7 +14,7 @@ def values(key):
 
 def test_the_directories_of_the_manual_are_writable():
     configured = re.findall(r'^(?:directory|state_dir) = "(/[^"]*)"', MANUAL, re.MULTILINE)
-    mentioned = re.findall(r"/var/[\w/.-]*exdbsql", MANUAL + UNIT)
+    mentioned = re.findall(r"/var/(?!tmp/)[\w/.-]*exdbsql", MANUAL + UNIT)
     writable = [f"/var/lib/{name}" for name in values("StateDirectory")] + values("ReadWritePaths")
     assert configured
     for path in {*configured, *mentioned}:

@@ -18,6 +18,7 @@ from exdbsql.cluster.core.quorum import QuorumRule
 from exdbsql.cluster.replica.deduplication import _Settled
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.state_machine import Origin
+from exdbsql.engine.txn.certification import REWRITTEN
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 
 
@@ -77,6 +78,8 @@ class _Shapeless:
 
     def apply_write_set(self, index: int, origin: int, write_set: Any, prepared: Any) -> Any:
         there = self._engine.tables_by_id
+        for store in there.values():
+            store.touched.pop(REWRITTEN, None)
         tables = tuple(
             TableWrites(one.table_id, there[one.table_id].shape, one.rows) if one.table_id in there else one
             for one in write_set.tables
