@@ -55,7 +55,7 @@ def change_attributes(dictionary: "Dictionary", old: SqlType, action: ddl.Change
 
 def _with_listed_fields(before: "Dictionary", made: "Dictionary") -> PersistentMap[str, View]:
     """The views of `made`, in which ``(value).*`` is replaced by the fields that it stands for in `before`."""
-    names = sorted(before.structure.keys(("all fields",), "views"))
+    names = sorted(before.structure.keys(("all fields", ""), "views"))
     views = [before.views[name] for name in names if made.views.get(name) == before.views[name]]
     return made.views.updated((v.name, replace(v, query=resolver().resolved_query(v.query, before))) for v in views)
 

@@ -66,7 +66,7 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         case "indexes":
             yield "columns", value.table
         case "views" if ").*" in value.query:
-            yield ("all fields",)
+            yield "all fields", ""
         case "sequences":
             yield "id", value.id
             if value.owned_by is not None:
