@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.functions.conversions import comparison_types, convert, promoted, retyped
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Compare, Expr, null
@@ -120,4 +120,9 @@ def extreme(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     return Call(target, all(a.nullable for a in args), name, f"{name}({slots})", tuple(args), strict=False)
 
 
-FORMS: Final = {"coalesce": coalesce, "nullif": nullif, "greatest": extreme, "least": extreme}
+FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
+    "coalesce": coalesce,
+    "nullif": nullif,
+    "greatest": extreme,
+    "least": extreme,
+}

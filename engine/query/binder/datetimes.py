@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.functions.conversions import apply_modifiers, convert
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
@@ -106,7 +107,7 @@ def _date(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     return operators.cast(binder.context, node, args[0], DATE)
 
 
-FORMS: Final = {
+FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
     **dict.fromkeys(("now", "transaction_timestamp", "statement_timestamp"), _now),
     "age": _age,
     "date": _date,

@@ -75,4 +75,4 @@ def _column_check(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     return Call(BOOLEAN, False, "domain", template, args, strict=False)
 
 
-FORMS: Final = {FIELD_CHECK: _column_check}
+FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {FIELD_CHECK: _column_check}

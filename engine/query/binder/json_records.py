@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder import field_domains
 from exdbsql.engine.query.functions.conversions import shape_of
@@ -47,4 +48,6 @@ def _base(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
     return binder.bind(node)
 
 
-FORMS: Final = {f"{kind}_populate_{what}": _populate for kind in ("json", "jsonb") for what in ("record", "recordset")}
+FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
+    f"{kind}_populate_{what}": _populate for kind in ("json", "jsonb") for what in ("record", "recordset")
+}

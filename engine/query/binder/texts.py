@@ -131,4 +131,9 @@ def _concat(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     return Call(TEXT, nullable, name, f"{name}({slots})", tuple(args), strict=False)
 
 
-FORMS: Final = {"concat": _concat, "concat_ws": _concat, "position": _position, "substring": _substring}
+FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
+    "concat": _concat,
+    "concat_ws": _concat,
+    "position": _position,
+    "substring": _substring,
+}
