@@ -8,7 +8,7 @@ import pytest
 import forked
 from local_cluster import EXDBSQL, LocalCluster
 
-pytestmark = pytest.mark.timeout(240)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 
 def run(*arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:

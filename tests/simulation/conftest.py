@@ -10,6 +10,11 @@ import pytest
 sys.path.insert(0, str(Path(__file__).parent))
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """Simulations run in `make test-slow`."""
+    item.add_marker(pytest.mark.slow)
+
+
 @pytest.fixture(autouse=True, scope="module")
 def _rare_collections() -> Iterator[None]:
     """A simulated life makes many small objects, few of them in cycles: the collector need not look after each 700."""
