@@ -52,15 +52,29 @@ def populate_record(shape: Shape, base: Record | None, document: Jsonb | str | N
     if document is None:
         return base
     if isinstance(document, Jsonb):
-        (row,), keys = jsonb_to_record(document, shape.names, shape.types), document.root
+        (row,) = jsonb_to_record(document, shape.names, shape.types)
     else:
-        (row,), keys = (
-            json_to_record(document, shape.names, shape.types),
-            () if base is None else dict(raw_members(document)),
-        )
-    if base is None:
-        return shape(*row)
-    return shape(*(new if name in keys else old for name, new, old in zip(shape.names, row, base.values, strict=True)))
+        (row,) = json_to_record(document, shape.names, shape.types)
+    return shape(*row) if base is None else _with_defaults(shape(*row), base, document)
+
+
+def _with_defaults(record: Record, base: Record, document: Any) -> Record:
+    """`record` with the fields of `base` that an object lacks, also in nested rows.
+
+    The object is the text of json, a jsonb value, or a member of one.
+    """
+    is_text = isinstance(document, str)
+    members = dict(raw_members(document)) if is_text else document.root if isinstance(document, Jsonb) else document
+
+    def field(name: str, new: Any, old: Any) -> Any:
+        if name not in members:
+            return old
+        member = members[name]
+        is_object = member.startswith("{") if is_text else not isinstance(member, str)
+        is_nested = isinstance(new, Record) and isinstance(old, Record) and is_object
+        return _with_defaults(new, old, member) if is_nested else new
+
+    return record.shape(*map(field, record.names, record.values, base.values))
 
 
 def populate_recordset(shape: Shape, base: Record | None, document: Jsonb | str | None) -> Rows:
