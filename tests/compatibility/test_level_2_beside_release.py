@@ -228,7 +228,7 @@ def test_rolling_upgrade_to_level_2(tmp_path):
         for node in range(3):
             with cluster.connect_consistent(node) as connection:
                 catalogs.add(tuple(connection.execute("SELECT relname, relnatts FROM pg_class ORDER BY 1, 2")))
-                assert connection.execute("TABLE keyless ORDER BY id").fetchall() == [(7, 1), (8, 2)]
+                assert connection.execute("TABLE keyless ORDER BY id").fetchall() == [(7, None, 1), (8, None, 2)]
         assert len(catalogs) == 1
 
 
