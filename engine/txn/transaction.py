@@ -54,6 +54,7 @@ _FEW: Final = 8
 """Up to this number of rows, separate checks are faster than the check of a batch."""
 
 _MANY: Final = 64
+"""Up to this number of writes to a table, `refresh` tests each one for a conflict."""
 
 
 class Savepoint(NamedTuple):
@@ -447,10 +448,8 @@ class Transaction(Reads):
         while (state := self.suspension) is not suspension and state is not None:
             # A cancellation arrives only at calls and loops, so it cannot separate these assignments.
             nested, waivers = self._undo, self.waivers
-            self.suspension, self._undo, self._statement_start, self._checks_wanted = state[:4]
-            self._moves, self.placed_moves, self.needs, snapshot, position, self.has_savepoints, self.waivers = state[
-                4:
-            ]
+            self.suspension, self._undo, self._statement_start, self._checks_wanted, self._moves = state[:5]
+            self.placed_moves, self.needs, snapshot, position, self.has_savepoints, self.waivers = state[5:]
             if nested:
                 self._undo += ((nested[0][0], (), nested),)
             if snapshot != self.snapshot:

@@ -29,7 +29,10 @@ _NOTHING: Final[tuple[None, None, int, None]] = (None, None, -1, None)
 _NO_ROWS: Final[Iterator[Row]] = iter(())
 """An iterator that has ended, which any number of cursors may share."""
 
-_PROCEDURES = "SELECT 1 FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = pronamespace WHERE prokind = 'p' AND proname = ?"
+_PROCEDURES: Final = (
+    "SELECT 1 FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = pronamespace "
+    "WHERE prokind = 'p' AND proname = ?"
+)
 
 
 class Cursor:

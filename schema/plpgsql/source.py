@@ -16,7 +16,7 @@ SELECT: Final = "SELECT "
 
 RESERVED: Final = frozenset(
     """all begin by case declare else end execute for foreach from if in into loop not null or strict then to using when
-    while""".split()  # noqa: SIM905
+    while""".split()  # noqa: SIM905  # a list would take a line for each word
 )
 _DEPTH_CHANGES: Final = {"(": 1, "[": 1, ")": -1, "]": -1}
 

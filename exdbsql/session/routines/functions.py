@@ -90,5 +90,6 @@ class SessionFunction:
             local = {name: value for name, value in now.local.items() if name not in names}
             local |= {name: before.local[name] for name in names if name in before.local and name in now.local}
             settings.go_back(Values(now.session, local))
-            for name, value in copied.items():
-                txn.given_values.settings.set(name, value, True)  # type: ignore[union-attr]
+            if copy:
+                for name, value in copied.items():
+                    copy.set(name, value, True)

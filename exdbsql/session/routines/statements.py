@@ -129,7 +129,7 @@ class NestedPlan:
                     )
                 )
             )
-            and (activation.is_volatile or activation.is_ready or activation.caller.running is not None)  # type: ignore[union-attr]
+            and (activation.is_volatile or activation.is_ready or activation.caller.running is not None)  # type: ignore[union-attr]  # never the root
         ):
             if locks.waits:
                 locks.weak[planned.table_locks], locks.active = None, True

@@ -13,7 +13,7 @@ versioning_manager.init(Base)
 
 class Article(Base):
     __tablename__ = "article"
-    __versioned__ = {}  # noqa: RUF012
+    __versioned__ = {}  # noqa: RUF012  # the library reads this attribute
     id = sa.Column(sa.Integer, primary_key=True)
     name = sa.Column(sa.String)
 
