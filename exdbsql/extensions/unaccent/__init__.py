@@ -1,0 +1,7 @@
+"""Removal of accents from text."""
+
+from typing import Final
+
+from exdbsql.schema.base.manifests import Manifest
+
+MANIFEST: Final = Manifest(__name__, "unaccent", "1.1", "removal of accents from text")
