@@ -3,6 +3,7 @@
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists
 from exdbsql.schema.ddl.unsupported import unsupported_object
@@ -16,7 +17,7 @@ _BUILT_IN: Final = ("plpgsql", "pg_stat_statements")
 def read_create_extension(reader: TokenReader, start: Token) -> NoEffect:
     """Consume the statement from the word EXTENSION on."""
     name = reader.peek(4 if reader.next_is("extension", "if", "not", "exists") else 1)
-    if name is None or name.value not in _BUILT_IN:
+    if name is None or name.value not in (*_BUILT_IN, *(one.name for one in manifests() if one.version)):
         raise unsupported_object(reader, "create", start)
     reader.accept("extension")
     if not read_if_not_exists(reader) and name.value == "plpgsql":
