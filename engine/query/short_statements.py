@@ -71,7 +71,7 @@ _EXPRESSIONS: Final = (
 _CALLS: Final = frozenset(
     (
         *("+", "-", "*", "/", "%", "||", "&", "|", "->", "->>", "cast", "greatest", "least", "nullif"),
-        *("abs", "ceil", "floor", "mod", "sign", "random", "gen_random_uuid", "date_trunc", "date_part", "extract"),
+        *("abs", "ceil", "floor", "mod", "sign", "date_trunc", "date_part", "extract"),
         *("lower", "upper", "length", "char_length", "concat", "left", "right", "substr", "md5"),
     )
 )
@@ -165,7 +165,11 @@ def _is_quick(parts: Any, sequences: Dictionary | None = None) -> bool:
         if isinstance(part, Call):
             if part.template.startswith("own_"):  # a user-defined function may overload a listed name
                 return False
-            if part.name not in _CALLS and (sequences is None or _sequence_of(part, sequences) is None):
+            if (
+                not part.is_quick
+                and part.name not in _CALLS
+                and (sequences is None or _sequence_of(part, sequences) is None)
+            ):
                 return False
         elif isinstance(part, AggregateCall):
             if part.name not in _AGGREGATES or part.template:

@@ -20,13 +20,16 @@ from exdbsql.commands.setting_types import (
     only,
     privileged,
     read_only,
+    real,
     text,
 )
 from exdbsql.commands.tuning_settings import TUNING
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.declared_settings import DeclaredSetting
 from exdbsql.schema.base.encodings import python_encoding
 from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
+from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.search_path import split_identifiers
 from exdbsql.schema.values.session_zone import parse_zone
@@ -88,6 +91,18 @@ def _search_path(name: str, value: str) -> str:
     return quote_names(split_identifiers(value, ",")) if value.strip() else ""
 
 
+def _declared(one: DeclaredSetting) -> Setting:
+    default, (low, high), check = one.default, one.bounds, one.check
+    if isinstance(default, int):
+        return integer(str(default), int(low), int(high))
+    if isinstance(default, float):
+        return real(f"{default:g}", low, high)
+    if one.choices:
+        return enum(default, *one.choices)
+    return text(default) if check is None else text(default, lambda name, value: check(value))
+
+
+DECLARED: Final = {one.name: _declared(one) for manifest in manifests() for one in manifest.settings}
 _DURATION: Final = integer("0", unit="ms")
 _COMMIT_SYNONYMS: Final = {
     **dict.fromkeys(("false", "no", "0"), "off"),
@@ -186,7 +201,7 @@ _WITHOUT_EFFECT: Final = {
     "xmloption": enum("content", "content", "document"),
 }
 _PRESETS: Final = {name: read_only(setting) for name, setting in _READ_ONLY.items()}
-SETTINGS: Final = dict(sorted((_HONOURED | _PRESETS | _RESTRICTED | _WITHOUT_EFFECT | TUNING).items()))
+SETTINGS: Final = dict(sorted((_HONOURED | _PRESETS | _RESTRICTED | _WITHOUT_EFFECT | TUNING | DECLARED).items()))
 
 CUSTOM: Final = text("")
 """An application's own setting. Its name contains a dot."""

@@ -8,7 +8,14 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Final, TypeVar
 
-from exdbsql.commands.setting_definitions import CUSTOM, MESSAGE_LEVELS, SETTINGS, find_setting, unknown_setting
+from exdbsql.commands.setting_definitions import (
+    CUSTOM,
+    DECLARED,
+    MESSAGE_LEVELS,
+    SETTINGS,
+    find_setting,
+    unknown_setting,
+)
 from exdbsql.commands.setting_types import Setting
 from exdbsql.commands.tuning_settings import TUNING
 from exdbsql.schema import sqlstate as states
@@ -267,7 +274,7 @@ class Settings:
 def usable_settings(stored: Mapping[str, str]) -> dict[str, str]:
     """The stored settings of a role or database, without the values that only an earlier release accepted."""
     usable = dict(stored)
-    for name in stored.keys() & TUNING.keys():
+    for name in stored.keys() & (TUNING.keys() | DECLARED.keys()):
         try:
             Settings().set(name, stored[name])
         except ProgrammingError:

@@ -7,6 +7,8 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final
 
+from exdbsql.schema.base.declared_settings import DeclaredSetting
+
 _PACKAGE: Final = "exdbsql.extensions"
 
 
@@ -32,6 +34,7 @@ class Manifest:
     functions: tuple[str, ...] = ()
     operators: tuple[str, ...] = ()
     operator_classes: tuple[str, ...] = ()
+    settings: tuple[DeclaredSetting, ...] = ()
 
     def load(self, module: str, attribute: str) -> Any:
         """Return an attribute of one of the folder's modules, or None if the folder has no such module."""

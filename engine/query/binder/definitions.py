@@ -102,7 +102,9 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
     if column.identity is not None:
         name = next(s.name for s in dictionary.sequences_of(table.name) if s.owned_by == (table.name, column.name))
         argument = Const(TEXT, False, '"' + name.replace('"', '""') + '"')
-        number = Call(BIGINT, False, "nextval", "txn.sequences.next({0}, identity=True)", (argument,))
+        number = Call(
+            BIGINT, False, "nextval", "txn.sequences.next({0}, identity=True)", (argument,), volatility="volatile"
+        )
         return number if column.type == BIGINT else convert(number, column.type)
     if column.default is None:
         return null(column.type)

@@ -90,7 +90,9 @@ def _keeps_volatility(routine: Routine, body: Expr) -> bool:
 
 
 def _reads_transaction(part: object) -> bool:
-    is_built_in = isinstance(part, Call) and part.routine is None and "txn" in part.template
+    is_built_in = (
+        isinstance(part, Call) and part.routine is None and ("txn" in part.template or part.volatility != "immutable")
+    )
     return is_built_in or isinstance(part, Clock) or needs_session(part)
 
 

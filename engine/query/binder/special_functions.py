@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
-from uuid import uuid4
 
 from exdbsql.engine.query.binder import catalog_functions as catalog
 from exdbsql.engine.query.binder import variadic
@@ -19,7 +18,6 @@ from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.sql_types import (
     INTEGER,
     TEXT,
-    UUID,
     SqlType,
     array_of,
 )
@@ -37,18 +35,6 @@ def grouping(binder: ExpressionBinder, node: syntax.Call) -> Expr:
             node, f"grouping operations are not allowed in {binder.clause}", sqlstate.GROUPING_ERROR
         )
     return binder.grouping.grouping_mask(node, binder)
-
-
-def gen_random_uuid(binder: ExpressionBinder, node: syntax.Call) -> Expr:
-    """``gen_random_uuid()``."""
-    if node.args:
-        raise operators.no_function(binder.context, node, node.name, [binder.bind(a) for a in node.args])
-    return Call(UUID, False, "gen_random_uuid", "random_uuid(txn)", (), names=(("random_uuid", random_uuid),))
-
-
-def random_uuid(transaction: Any) -> Any:
-    """What ``gen_random_uuid()`` gives in a transaction, or without one."""
-    return uuid4() if transaction is None else transaction.given_values.random_uuid()
 
 
 def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -114,7 +100,6 @@ def only_in_from(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
     **catalog.FORMS,
     "grouping": grouping,
-    "gen_random_uuid": gen_random_uuid,
     "pg_typeof": pg_typeof,
     "num_nulls": count_nulls,
     "num_nonnulls": count_nulls,

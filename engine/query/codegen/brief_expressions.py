@@ -80,7 +80,7 @@ class BriefExpressions:
                 if sequence is not None:
                     variable = self._module.name("drawn")
                     self.drawn.append((variable, sequence, "identity" not in call.template))
-                    return replace(call, name="cast", template=variable, args=())
+                    return replace(call, name="cast", template=variable, args=(), volatility="immutable")
             case (Const(type=source),) if call.name == "cast" and source and call.type:
                 if (source.is_numeric and call.type.is_numeric) or (source.is_text and call.type.is_text):
                     return self._folded(call)

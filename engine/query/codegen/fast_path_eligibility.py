@@ -29,7 +29,6 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import Scan, walk
 from exdbsql.engine.query.ir.statements import CheckedRow, Insert, Update
-from exdbsql.engine.query.ir.volatility import VOLATILE
 from exdbsql.schema.model.table import Column as TableColumn
 from exdbsql.schema.model.table import Table
 
@@ -91,7 +90,7 @@ def is_brief(parts: Any, *, is_nested: bool = False) -> bool:
 
 
 def _has_no_effects(call: Call) -> bool:
-    if call.routine is not None or call.template.startswith("own_") or call.name in VOLATILE:
+    if call.routine is not None or call.template.startswith("own_") or call.volatility == "volatile":
         return False
     return "txn" not in call.template or call.name in _READ_SESSION
 

@@ -23,7 +23,6 @@ from exdbsql.engine.query.definitions.index_routines import check_routines_kept
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
-from exdbsql.engine.query.ir.volatility import VOLATILE
 from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import Error, ProgrammingError
@@ -35,14 +34,6 @@ from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.values.session_zone import in_utc
 
 _ROW: Final = 1
-_VOLATILE: Final = frozenset(
-    {
-        *VOLATILE,
-        *("nextval", "currval", "setval", "lastval"),
-        *("current_database", "current_schema", "version", "table_digest", "pg_backend_pid", "current_query"),
-    }
-)
-"""Functions that depend on more than their arguments; besides them there are the clock of the statement and its user."""
 
 
 def check_definitions(before: Dictionary, made: Dictionary) -> None:
@@ -168,7 +159,7 @@ def _is_volatile_call(part: object) -> bool:
         # Stored indexes and generated columns may read the preset options, which have a value without a session.
         name = part.args[0]
         return not (isinstance(name, Const) and str(name.value).lower() in SETTINGS)
-    return isinstance(part, Call) and (part.name.lower() in _VOLATILE or "txn." in part.template)
+    return isinstance(part, Call) and (part.volatility != "immutable" or "txn." in part.template)
 
 
 def _require_immutable(value: Expr, text: str, place: str) -> None:

@@ -143,6 +143,7 @@ def _functions() -> list[Function]:
             "set_config(txn, {0}, {1}, {2})",
             strict=False,
             names=(("set_config", _set_config),),
+            volatility="volatile",
         ),
         _function("pg_get_partkeydef", (BIGINT,), TEXT, "None", nullable=True),
         _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),

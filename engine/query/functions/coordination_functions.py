@@ -23,6 +23,8 @@ LOCK_COLUMNS: Final = (
 def _function(name: str, args: tuple[SqlType, ...], result: SqlType, *call: object, **more: Any) -> Function:
     """`call` is the name of the session's method, followed by its first arguments."""
     is_void = result is VOID and "rows" not in more
+    if "rows" not in more:
+        more["volatility"] = "volatile"
 
     def run(session: Any, transaction: Any, *values: Any) -> Any:
         if session is None:

@@ -107,8 +107,8 @@ _add("timezone", (TEXT, TIMESTAMP), TIMESTAMPTZ, d.at_zone)
 _add("timezone", (TEXT, TIMESTAMPTZ), TIMESTAMP, d.in_zone)
 _add("timezone", (INTERVAL, TIMESTAMP), TIMESTAMPTZ, d.at_offset)
 _add("timezone", (INTERVAL, TIMESTAMPTZ), TIMESTAMP, d.at_offset)
-_add("clock_timestamp", (), TIMESTAMPTZ, d.clock_now)
-_add("timeofday", (), TEXT, d.time_of_day)
+_add("clock_timestamp", (), TIMESTAMPTZ, d.clock_now, volatility="volatile")
+_add("timeofday", (), TEXT, d.time_of_day, volatility="volatile")
 for _t in (DATE, TIMESTAMP, TIMESTAMPTZ, INTERVAL):
     _add("isfinite", (_t,), BOOLEAN, d.is_finite)
 for _t in (TIMESTAMP, TIMESTAMPTZ, TIME):

@@ -14,7 +14,6 @@ from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.functions.registry import Module, RoutineKind, Signature
 from exdbsql.engine.query.functions.signatures import Function, Kind
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
-from exdbsql.engine.query.ir.volatility import VOLATILE
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import (
     DOUBLE,
@@ -53,7 +52,6 @@ _SPECIAL_FORMS: Final = (
     *(Signature(name, ("anyenum",), "anyenum", volatility="s", strict=False) for name in ("enum_first", "enum_last")),
     *(Signature("enum_range", ("anyenum",) * n, "anyarray", volatility="s", strict=False) for n in (1, 2)),
     Signature("exdbsql_check_fields", (_ANY,), "boolean", strict=False, variadic=True),
-    Signature("gen_random_uuid", (), "uuid", volatility="v"),
     *(Signature("date", (t,), "date", volatility="s") for t in ("timestamp without time zone", TIMESTAMPTZ.name)),
     *(Signature("position", (t, t), "integer") for t in ("text", "bytea")),
     *(
@@ -70,7 +68,9 @@ def _type_name(kind: Kind) -> str:
 
 
 def _volatility(function: Function) -> str:
-    if function.name in VOLATILE or ("txn." in function.template and not function.name.startswith("current_")):
+    if function.volatility != "immutable":
+        return function.volatility[0]
+    if "txn." in function.template:
         return "v"
     uses_zone = TIMESTAMPTZ in (*function.args, function.result) and function.name not in _ZONE_FREE
     return "s" if uses_zone or "txn" in function.template or function.name in ("to_char", "format") else "i"

@@ -91,7 +91,7 @@ VIEWS: Final = {
 }
 
 
-def _function(name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, method: str) -> Function:
+def _function(name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, method: str, **more: Any) -> Function:
     """A function that calls a method of the session's `Activity`. The use of ``txn.`` marks it as volatile."""
 
     def run(settings: Any, *values: Any) -> Any:
@@ -105,13 +105,13 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, 
     slots = "".join(f", {{{i}}}" for i in range(len(args)))
     template, names = f"{name}(txn and txn.given_values.settings{slots})", ((name, run),)
     if isinstance(result, SqlType):
-        return Function(name, args, result, template, names=names)
-    return Function(name, args, TEXT, template, names=names, nullable=True, rows=result)
+        return Function(name, args, result, template, names=names, **more)
+    return Function(name, args, TEXT, template, names=names, nullable=True, rows=result, **more)
 
 
 FUNCTIONS: Final = [
     Function("pg_trigger_depth", (), INTEGER, "(txn.trigger_depth if txn else 0)"),
-    _function("current_query", (), TEXT, "current_query"),
+    _function("current_query", (), TEXT, "current_query", volatility="volatile"),
     _function("exdb_ddl_progress", (), _DDL_PROGRESS, "views.ddl_progress"),
     _function("exdb_members", (), _MEMBERS, "segments.members"),
     _function("exdb_segment", (TEXT,), JSON, "segments.describe"),
@@ -119,16 +119,16 @@ FUNCTIONS: Final = [
     _function("exdb_segment_rows", (TEXT, TEXT, array_of(TEXT), TEXT, BYTEA), _SEGMENT_ROWS, "segments.rows"),
     _function("exdb_segment_samples", (TEXT, BIGINT), (("key", BYTEA),), "segments.samples"),
     _function("exdb_status", (), JSON, "views.status"),
-    _function("pg_backend_pid", (), INTEGER, "backend_pid"),
+    _function("pg_backend_pid", (), INTEGER, "backend_pid", volatility="volatile"),
     _function("pg_blocking_pids", (INTEGER,), array_of(INTEGER), "blocking_pids"),
-    _function("pg_cancel_backend", (INTEGER,), BOOLEAN, "cancel"),
+    _function("pg_cancel_backend", (INTEGER,), BOOLEAN, "cancel", volatility="volatile"),
     _function("pg_cursor", (), _CURSORS, "statement_views.cursors"),
-    _function("pg_export_snapshot", (), TEXT, "snapshots.export"),
+    _function("pg_export_snapshot", (), TEXT, "snapshots.export", volatility="volatile"),
     _function("pg_isolation_test_session_is_blocked", (INTEGER, array_of(INTEGER)), BOOLEAN, "is_blocked_by"),
     _function("pg_postmaster_start_time", (), TIMESTAMPTZ, "views.start_time"),
     _function("pg_prepared_statement", (), _PREPARED, "statement_views.prepared"),
     _function("pg_stat_clear_snapshot", (), TEXT, "views.clear_snapshot"),
-    _function("pg_stat_get_activity", (), _ACTIVITY, "describe"),
+    _function("pg_stat_get_activity", (), _ACTIVITY, "describe", volatility="volatile"),
     _function("pg_stat_get_databases", (), _DATABASES, "views.databases"),
     _function("pg_stat_get_tables", (), _TABLES, "views.tables"),
     _function("pg_stat_statements_info", (), _INFO, "views.statements_info"),

@@ -83,18 +83,18 @@ def _texts() -> Iterator[Function]:
     yield Function("ascii", (TEXT,), INTEGER, "ascii_code({0})")
     yield Function("chr", (INTEGER,), TEXT, "character({0})")
     yield Function("md5", (TEXT,), TEXT, "md5_hex({0})")
-    yield Function("table_digest", (TEXT,), TEXT, "table_digest(txn, {0})")
+    yield Function("table_digest", (TEXT,), TEXT, "table_digest(txn, {0})", volatility="stable")
 
 
 def _session() -> Iterator[Function]:
-    yield Function("version", (), TEXT, repr(VERSION_TEXT))
-    yield Function("current_database", (), NAME, "txn.database_name")
-    yield Function("current_schema", (), NAME, "'public'")
-    yield Function("nextval", (TEXT,), BIGINT, "txn.sequences.next({0})")
+    yield Function("version", (), TEXT, repr(VERSION_TEXT), volatility="stable")
+    yield Function("current_database", (), NAME, "txn.database_name", volatility="stable")
+    yield Function("current_schema", (), NAME, "'public'", volatility="stable")
+    yield Function("nextval", (TEXT,), BIGINT, "txn.sequences.next({0})", volatility="volatile")
     yield Function("currval", (TEXT,), BIGINT, "txn.sequences.current({0})")
     yield Function("lastval", (), BIGINT, "txn.sequences.last()")
-    yield Function("setval", (TEXT, BIGINT), BIGINT, "txn.sequences.set({0}, {1})")
-    yield Function("setval", (TEXT, BIGINT, BOOLEAN), BIGINT, "txn.sequences.set({0}, {1}, {2})")
+    yield Function("setval", (TEXT, BIGINT), BIGINT, "txn.sequences.set({0}, {1})", volatility="volatile")
+    yield Function("setval", (TEXT, BIGINT, BOOLEAN), BIGINT, "txn.sequences.set({0}, {1}, {2})", volatility="volatile")
 
 
 def _moments() -> Iterator[Function]:

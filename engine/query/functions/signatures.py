@@ -13,7 +13,9 @@ from enum import Enum
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
+from exdbsql.schema.base.declared_settings import DeclaredSetting
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.model.routines import Volatility
 from exdbsql.schema.types.sql_types import DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
 
 
@@ -47,6 +49,9 @@ class Function:
         names: objects that the template refers to, beside those of the runtime.
         types_too: the template takes the arguments' types: ``{types}``.
         rows: a set-returning function: names and kinds of its columns; `result` is that of its only column, if there is one.
+        volatility: a stable or volatile function is refused in indexes and generated columns. A volatile one is also
+            called exactly as often as SQL specifies.
+        is_quick: a call takes microseconds, so the server's event loop may run it.
     """
 
     name: str
@@ -61,6 +66,26 @@ class Function:
     names: tuple[tuple[str, Any], ...] = ()
     types_too: bool = False
     rows: tuple[tuple[str, Kind], ...] | None = None
+    volatility: Volatility = "immutable"
+    is_quick: bool = False
+
+    @classmethod
+    def by(
+        cls,
+        name: str,
+        args: tuple[Kind, ...],
+        result: Result,
+        function: Callable[..., Any],
+        setting: DeclaredSetting | None = None,
+        **more: Any,
+    ) -> Function:
+        """An overload that calls `function`. With a `setting`, it is stable and passes the value as a last argument."""
+        slots = [f"{{{i}}}" for i in range(len(args))]
+        names: tuple[tuple[str, Any], ...] = (("called", function),)
+        if setting is not None:
+            slots.append("setting(txn)")
+            names, more = (*names, ("setting", setting.value)), {"volatility": "stable", **more}
+        return cls(name, args, result, f"called({', '.join(slots)})", names=names, **more)
 
 
 @dataclass(frozen=True, slots=True)

@@ -75,6 +75,7 @@ class Call(Expr):
         checked: the result is checked against the range of the type (22003).
         names: objects that the template refers to, beside those of the runtime. The names are local to the template.
         routine: the routine of the dictionary that the template calls as ``routine``.
+        volatility, is_quick: those of the registered function.
     """
 
     name: str
@@ -84,6 +85,8 @@ class Call(Expr):
     checked: bool = False
     names: tuple[tuple[str, Any], ...] = ()
     routine: RoutineCall | None = None
+    volatility: str = "immutable"
+    is_quick: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,37 +6,13 @@ A non-volatile result may be reused. A volatile function must be called exactly 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Call, Clock
 from exdbsql.engine.query.ir.plan import AggregateCall, Recursive, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, as_tuple
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.routines import Routine
-
-VOLATILE: Final = frozenset(
-    {
-        "random",
-        "setseed",
-        "gen_random_uuid",
-        "clock_timestamp",
-        "timeofday",
-        "set_config",
-        "current_query",
-        "pg_backend_pid",
-        "pg_cancel_backend",
-        "pg_export_snapshot",
-        "pg_stat_get_activity",
-        "pg_sleep",
-        "pg_sleep_for",
-        "pg_sleep_until",
-        "pg_show_all_settings",
-    }
-)
-"""Functions that need not give the same twice within a statement; besides them there are those that use the transaction."""
-
-_WITH_EFFECTS: Final = ("nextval", "setval", "pg_notify", "pg_advisory_", "pg_try_advisory_")
-"""Prefixes of the functions that change state through the transaction."""
 
 
 def gives_the_same(value: Any) -> bool:
@@ -56,7 +32,7 @@ def is_volatile(value: Any) -> bool:
 
 def needs_session(item: object) -> bool:
     """Whether a node is the call of a built-in function that is volatile or reads the session's state."""
-    return isinstance(item, Call) and (item.name in VOLATILE or "txn." in item.template)
+    return isinstance(item, Call) and (item.volatility == "volatile" or "txn." in item.template)
 
 
 def not_isolated(what: str) -> NotSupportedError:
@@ -106,7 +82,6 @@ def _is_volatile_routine(item: object) -> bool:
 def differs_per_call(value: Any) -> bool:
     """Like `is_volatile`, but without the functions that only read the session's state, such as ``current_user``."""
     return any(
-        _is_volatile_routine(item)
-        or (isinstance(item, Call) and (item.name in VOLATILE or item.name.startswith(_WITH_EFFECTS)))
+        _is_volatile_routine(item) or (isinstance(item, Call) and (item.volatility == "volatile"))
         for item in walk(value)
     )

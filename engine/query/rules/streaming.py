@@ -4,8 +4,6 @@ That form may be suspended, abandoned, or resumed after its transaction has ende
 and must read nothing but permanent tables at its snapshot.
 """
 
-from typing import Final
-
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Param
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
@@ -31,12 +29,9 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.statements import BoundStatement
-from exdbsql.engine.query.ir.volatility import VOLATILE
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.sql_types import BOOLEAN, UUID, SqlType
-
-_WITHOUT_SESSION: Final = frozenset({"random", "gen_random_uuid", "clock_timestamp", "timeofday"})
 
 
 def unbounded_columns(bound: BoundStatement) -> tuple[int, ...]:
@@ -82,8 +77,8 @@ def may_stream(bound: BoundStatement, dictionary: Dictionary) -> bool:
         return False
     for part in walk(bound.query):
         match part:
-            case Call(name=name, template=template) if name not in _WITHOUT_SESSION:
-                if name in VOLATILE or "txn" in template or template.startswith("own_"):
+            case Call(template=template) if template != "random_uuid(txn)":
+                if "txn" in template or template.startswith("own_"):
                     return False
             case AggregateCall(template=template) if "own_" in template:  # user-defined
                 return False

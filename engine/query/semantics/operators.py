@@ -174,6 +174,8 @@ def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args:
         strict=function.strict,
         checked=function.checked,
         names=function.names,
+        volatility=function.volatility,
+        is_quick=function.is_quick,
     )
 
 
