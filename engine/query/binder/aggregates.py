@@ -18,6 +18,8 @@ from exdbsql.engine.query.functions.aggregates import (
 )
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.reals import for_output
+from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.functions.signatures import Resolved, resolve
 from exdbsql.engine.query.ir.expressions import Call, Case, Column, Expr, null, true
 from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels, walk
 from exdbsql.engine.query.library.json_values import RawJson
@@ -99,11 +101,24 @@ def bound_call(
         _check_distinct(context, node, args, order)
     if node.name in context.aggregates:
         call = _user_defined_call(context, node, context.aggregates[node.name], args)
+    elif (overload := _registered_overload(name, args)) is not None:
+        made = operators.call_of(context, node, overload, args)
+        nulls = "keep" if not made.strict else "skip" if len(args) == 1 else "skip_any"
+        call = AggregateCall(name, made.args, made.known_type, False, None, (), made.template, nulls, (), made.names)
     elif name in GENERAL_AGGREGATES:
         call = _general_call(context, node, name, args)
     else:
         call = _plain_call(context, node, name, args)
     return replace(call, distinct=node.is_distinct, condition=condition, order=order)
+
+
+def _registered_overload(name: str, args: list[Expr]) -> Resolved | None:
+    """The aggregate of a `Module`. An overload of a built-in aggregate applies only to its own types."""
+    found = resolve(REGISTRY.aggregates.get(name, ()), [arg.type for arg in args])
+    if found is None or name not in AGGREGATE_NAMES:
+        return found
+    pairs = zip(args, found.args, strict=True)
+    return found if all(t is None or t.name == arg.known_type.name for arg, t in pairs) else None
 
 
 def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Expr]:
@@ -140,7 +155,11 @@ def _plain_call(context: StatementContext, node: syntax.Call, name: str, args: l
         return AggregateCall(name, (), BIGINT, False, None, ())
     if name == "string_agg" and len(args) == 1:
         raise operators.no_function(context, node, name, args, "give a separator")
-    found = find_aggregate(name, args[0].type) if len(args) == 1 + (name == "string_agg") else None
+    found = (
+        find_aggregate(name, args[0].type)
+        if name in AGGREGATE_NAMES and len(args) == 1 + (name == "string_agg")
+        else None
+    )
     if found is None:
         raise _missing(context, node, node.name, args)
     if name == "string_agg":

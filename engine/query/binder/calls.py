@@ -22,7 +22,7 @@ from exdbsql.engine.query.binder import (
     variadic,
     whole_rows,
 )
-from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
+from exdbsql.engine.query.functions.aggregates import WINDOW_FUNCTIONS, is_aggregate_name
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -105,7 +105,7 @@ def _is_typed_literal(context: StatementContext, node: syntax.Call) -> bool:
 
 def is_built_in_function(name: str) -> bool:
     """Whether every database has a function or an aggregate of this name."""
-    return any(name in names for names in (REGISTRY.functions, FORMS, AGGREGATE_NAMES, WINDOW_FUNCTIONS))
+    return is_aggregate_name(name) or any(name in names for names in (REGISTRY.functions, FORMS, WINDOW_FUNCTIONS))
 
 
 def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
@@ -139,7 +139,7 @@ def identified(context: StatementContext, node: syntax.Call) -> syntax.Call:
 def is_aggregate(context: StatementContext, node: syntax.Call) -> bool:
     """Whether an `identified` call names an aggregate. ``rank`` and its kin do so with WITHIN GROUP."""
     name = node.name
-    return name in AGGREGATE_NAMES or name in context.aggregates or (node.is_within_group and name in WINDOW_FUNCTIONS)
+    return is_aggregate_name(name) or name in context.aggregates or (node.is_within_group and name in WINDOW_FUNCTIONS)
 
 
 def require_plain(binder: ExpressionBinder, node: syntax.Call) -> None:

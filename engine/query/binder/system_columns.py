@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
+from exdbsql.engine.query.functions.aggregates import is_aggregate_name
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.library.row_versions import row_identifier, row_version
@@ -137,7 +137,7 @@ def _check_version_use(scope: Scope, node: syntax.ColumnRef) -> None:
         match parent:
             case syntax.Cast() | syntax.Row() | syntax.Operator(op="||"):
                 continue
-            case syntax.Call(over=None) if parent.name not in AGGREGATE_NAMES or "json" in parent.name:
+            case syntax.Call(over=None) if not is_aggregate_name(parent.name) or "json" in parent.name:
                 continue
             case (
                 syntax.Operator(op="=" | "<>")

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from graphlib import CycleError, TopologicalSorter
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
+from exdbsql.engine.query.functions.aggregates import is_aggregate_name
 from exdbsql.engine.query.ir.expressions import Const
 from exdbsql.engine.query.ir.plan import CteScan, OutputColumn, Plan, Recursive, With, output_columns, used_rels, walk
 from exdbsql.engine.query.ir.statements import Change
@@ -243,4 +243,4 @@ def free_names(root: syntax.Node) -> Iterator[str]:
 def _has_aggregates(select: syntax.Select) -> bool:
     """Whether a query has aggregates outside of its subqueries."""
     parts = tree.walk(select, lambda node: node is select or not isinstance(node, syntax.Statement))
-    return any(isinstance(node, syntax.Call) and node.name in AGGREGATE_NAMES and not node.over for node in parts)
+    return any(isinstance(node, syntax.Call) and is_aggregate_name(node.name) and not node.over for node in parts)

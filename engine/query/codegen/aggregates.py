@@ -192,7 +192,7 @@ class AggregateCompiler:
             return f"sorted_distinct({values}{order})"
         if call.name == "count":
             return f"set({members if is_bare and not tests else values})"
-        if call.name != "string_agg":
+        if call.name != "string_agg" and not call.order:
             return f"list(set({values}))"
         reverse = ", reverse=True" if call.order and call.order[0].descending else ""
         return f"sorted(set({values}){reverse})"

@@ -30,7 +30,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.library.growing_aggregates import GROWING
+from exdbsql.engine.query.library.growing_aggregates import GROWING, Growing
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -263,7 +263,8 @@ class _Ordering:
         if aggregate.machine is not None:
             return [aggregate_function(self.expressions, aggregate)]
         own = next((run for _, run in aggregate.names if isinstance(run, UserAggregateRunner)), None)
-        moving = own.moving if own is not None else GROWING.get(aggregate.name) or GROWING.get(kind)
+        growing = next((one for _, one in aggregate.names if isinstance(one, Growing)), None)
+        moving = own.moving if own is not None else growing or GROWING.get(aggregate.name) or GROWING.get(kind)
         return [] if moving is None else [self.module.bind(f"moving_{aggregate.name}", moving)]
 
     def _value(self, call: AggregateCall) -> str:

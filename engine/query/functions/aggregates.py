@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library import number_values as numbers
@@ -77,6 +78,11 @@ WINDOW_FUNCTIONS: Final = frozenset(
     ]
 )
 """Functions that only a window gives a meaning to."""
+
+
+def is_aggregate_name(name: str) -> bool:
+    """Whether an aggregate of this name is built in or registered."""
+    return name in AGGREGATE_NAMES or name in REGISTRY.aggregates
 
 
 def find_aggregate(name: str, argument: SqlType | None) -> AggregateFunction | None:

@@ -76,12 +76,15 @@ class Module:
 
     Attributes:
         declared: gives the signatures of what the binder compiles by rule and not from a `Function`.
+        aggregates: ``{0}`` in a template is the list of a group's values, which may be empty. Several arguments come
+            as a tuple. A strict aggregate gets no row with a NULL. A `Growing` in `names` serves running windows.
     """
 
     functions: Sequence[Function] = ()
     operators: Sequence[Function] = ()
     casts: Sequence[Cast] = ()
     declared: Callable[[], Iterable[Signature]] = tuple
+    aggregates: Sequence[Function] = ()
 
 
 class Registry:
@@ -94,6 +97,7 @@ class Registry:
     def __init__(self) -> None:
         self.functions: dict[str, list[Function]] = {}
         self.operators: dict[str, list[Function]] = {}
+        self.aggregates: dict[str, list[Function]] = {}
         self.casts: dict[tuple[str, str], Cast] = {}
         self._modules: list[Module] = []
         self._signatures: dict[int, Signature] | None = None
@@ -103,6 +107,8 @@ class Registry:
         for table, entries in ((self.functions, module.functions), (self.operators, module.operators)):
             for entry in entries:
                 table.setdefault(entry.name, []).append(entry)
+        for entry in module.aggregates:
+            self.aggregates.setdefault(entry.name, []).append(entry)
         self.casts.update({(cast.source.name, cast.target.name): cast for cast in module.casts})
         self._modules.append(module)
         self._signatures = None
@@ -124,6 +130,9 @@ class Registry:
                     for entry in overloads:
                         one = signature_of(entry, kind)._replace(name=name)
                         found.setdefault((name, one.args), one)
+            for entry in (entry for overloads in self.aggregates.values() for entry in overloads):
+                one = signature_of(entry, RoutineKind.AGGREGATE)._replace(strict=False)
+                found[one.name, one.args] = one
             for module in self._modules:
                 found = {(one.name, one.args): one for one in module.declared()} | found
             self._signatures = {oid: found[key] for oid, key in enumerate(sorted(found), _FIRST_ROUTINE_OID)}
