@@ -15,7 +15,6 @@ from exdbsql.engine.query.functions.identifier_casts import routine_name, routin
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.types.composite_types import Composite
-from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import OID, REGPROC, SqlType
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
 from exdbsql.schema.values.infinity import Infinite
@@ -98,7 +97,7 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
     if kind == REGPROC:
         number = _codec(OID, encoding)
         return Codec(lambda name: number.encode(routine_oid(name)), lambda data: routine_name(number.decode(data)))
-    if (definition := TYPES.by_name.get(kind.name)) is not None and definition.binary is not None:
+    if (definition := kind.definition) is not None and definition.binary is not None:
         return Codec(*definition.binary)
     if (layout := _FIXED_WIDTH.get(kind.name)) is not None:
         return Codec(layout.pack, lambda data: layout.unpack(data)[0])

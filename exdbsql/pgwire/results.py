@@ -26,8 +26,6 @@ _BATCH_ROWS: Final = 1000
 _BATCH_BYTES: Final = 4 * CHUNK_BYTES
 _FIELD: Final = Struct("!IhIhih")
 _ROW_HEADER: Final = Struct("!cih")
-_WIDTHS: Final = {one.oid: one.length for one in TYPES}
-"""``pg_type.typlen`` by OID."""
 
 
 class RowFormat:
@@ -52,9 +50,7 @@ class RowFormat:
             kind = column.sql_type or SqlType(column.type_name)
             oid = kind.oid if isinstance(kind, CatalogType) else type_oid(kind)
             fields.append(backend.string(column.name, encoding))
-            fields.append(
-                _FIELD.pack(*(column.origin or (0, 0)), oid, _WIDTHS.get(oid, -1), type_modifier(kind), is_binary)
-            )
+            fields.append(_FIELD.pack(*(column.origin or (0, 0)), oid, _width(kind), type_modifier(kind), is_binary))
             self._encoders.append(binary_codec(kind, encoding).encode if is_binary else _text_encoder(kind, encoding))
             self._text_types.append(None if is_binary else kind)
         self.description = backend.message(b"T", b"".join(fields))
@@ -86,6 +82,12 @@ class RowFormat:
             if len(out) >= CHUNK_BYTES:
                 return position + 1
         return end
+
+
+def _width(kind: SqlType) -> int:
+    """``pg_type.typlen``."""
+    definition = TYPES.by_oid(kind.oid) if isinstance(kind, CatalogType) else kind.definition
+    return -1 if definition is None or kind.is_array else definition.length
 
 
 def _text_encoder(kind: SqlType, encoding: str) -> Callable[[Any], bytes]:

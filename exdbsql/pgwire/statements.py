@@ -6,7 +6,7 @@ planner infers the other types. Values never become part of a statement's text.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import cache
+from functools import lru_cache
 from itertools import chain
 from typing import Any, Final
 from weakref import ref
@@ -225,18 +225,19 @@ def from_sql(session: Session, prepared: Prepare) -> ParsedStatement:
     return ParsedStatement(session, with_casts(prepared.text, prepared.types), ())
 
 
-@cache
-def _built_in_types() -> dict[int, SqlType]:
-    """By OID. Catalog types that columns cannot have map to their nearest equivalents."""
-    types = {18: TEXT}
-    for one in TYPES:
-        if one.conversions is not None:
-            types |= {one.oid: SqlType(one.name), one.array_oid: array_of(SqlType(one.name))}
-    return types
+@lru_cache(256)
+def _built_in_type(oid: int) -> SqlType | None:
+    """Catalog types that columns cannot have map to their nearest equivalents."""
+    if oid == 18:
+        return TEXT
+    definition = TYPES.by_oid(oid)
+    if definition is None or definition.conversions is None:
+        return None
+    return SqlType(definition.name) if oid == definition.oid else array_of(SqlType(definition.name))
 
 
 def _declared_type(oid: int, session: Session) -> SqlType:
-    if (kind := _built_in_types().get(oid)) is not None:
+    if (kind := _built_in_type(oid)) is not None:
         return kind
     names = session.names
     rows = (row_type(table) for table in names.dictionary.tables.values() if names.in_database(table.name))

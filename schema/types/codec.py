@@ -21,6 +21,7 @@ extension Python class          bytes
 13        Infinite              ``infinity``, then 1, 1, signed: the extension of the type, the sign
 14        Record                field names and values as a msgpack array; only in results
 15        Record                its composite type, packed, and its values as a msgpack array
+16        TypedValue            the type's short name, a zero byte, PostgreSQL's binary format
 ========= ===================== =====================================================================
 
 Multi-byte integers are big-endian. Extension numbers are never reused, because different versions share the format. A
@@ -41,6 +42,7 @@ from exdbsql.schema.base.packers import Packers
 from exdbsql.schema.errors import DatabaseError, DataError, InternalError, ProtocolError
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
@@ -51,6 +53,7 @@ from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.record import Record, Shape
 from exdbsql.schema.values.special_numbers import ordered_float, special
+from exdbsql.schema.values.typed_value import TypedValue
 
 DECIMAL: Final = 1
 DATE: Final = 2
@@ -67,6 +70,7 @@ INET: Final = 12
 INFINITE: Final = 13
 RECORD: Final = 14
 COMPOSITE: Final = 15
+TYPED_VALUE: Final = 16
 
 _INFINITE_BYTES: Final = b"\xc7\x0a\x0dinfinity"
 _INFINITE_VALUES: Final[dict[int, Any]] = {
@@ -104,7 +108,7 @@ def pack(obj: object) -> bytes:
 
 
 def pack_for_client(obj: object, has_records: bool = True) -> bytes:
-    """Like `pack`, but a composite value is a plain record. Without `has_records`, every record is its text."""
+    """Like `pack`, but a composite value is a plain record. Without `has_records`, records and typed values are text."""
     try:
         return (_client_packers if has_records else _text_record_packers).pack(obj)
     except (TypeError, ValueError, OverflowError, BufferError) as problem:
@@ -173,6 +177,10 @@ def _extend(value: object) -> Any:
     """What msgpack calls for a value that it does not know."""
     if isinstance(value, Decimal):
         return _new_tuple(msgpack.ExtType, (DECIMAL, str(value).encode()))
+    if isinstance(value, TypedValue):
+        definition = TYPES.by_name[value.type_name]
+        assert definition.binary is not None
+        return _extension(TYPED_VALUE, definition.short_name.encode() + b"\0" + definition.binary.encode(value))
     if type(value) not in NATIVE_CLASSES and (adapted := adapt(value)) is not value:
         is_packable = adapted is None or isinstance(adapted, (float, str, bytes, list, tuple, dict))
         if is_packable or (isinstance(adapted, int) and adapted in _PACKABLE_INTEGERS):
@@ -232,7 +240,7 @@ def _extend_for_client(value: object) -> Any:
 def _extend_with_text_records(value: object) -> Any:
     if isinstance(value, Array):
         return _extension(ARRAY, pack_for_client(value.elements, False))
-    return value_to_text(value) if type(value) is Record else _extend(value)
+    return value_to_text(value) if isinstance(value, (Record, TypedValue)) else _extend(value)
 
 
 @lru_cache(256)
@@ -257,6 +265,18 @@ def _restore_composite(data: bytes) -> Record:
     if type(values) is not tuple or len(values) != len(shape.names):
         raise ProtocolError("malformed composite value")
     return Record(values, shape)
+
+
+def _restore_typed_value(data: bytes) -> TypedValue:
+    name, _, binary = data.partition(b"\0")
+    definition = TYPES.by_short_name.get(name.decode())
+    try:
+        value = definition and definition.binary and definition.binary.decode(binary)
+    except (DatabaseError, IndexError) as problem:
+        raise ProtocolError(f"malformed value of type {name.decode()}: {problem}") from problem
+    if not isinstance(value, TypedValue):
+        raise ProtocolError(f"unknown type {name[:64]!r}")
+    return value
 
 
 def _restore_infinite(data: bytes) -> Any:
@@ -326,6 +346,7 @@ _RESTORERS: Final = {
     COMPOSITE: _restore_composite,
     INFINITE: _restore_infinite,
     ENUM_VALUE: _restore_enum_value,
+    TYPED_VALUE: _restore_typed_value,
 }
 
 

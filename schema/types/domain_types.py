@@ -33,6 +33,10 @@ class Domain(SqlType):
         make = partial(Domain, base=self.base, not_null=self.not_null, default=self.default, checks=self.checks)
         return make, (self.name,)
 
+    @property
+    def definition(self) -> None:
+        """A domain may have the name of an extension's type."""
+
     def __str__(self) -> str:
         return quote_name(self.name)
 

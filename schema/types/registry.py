@@ -1,14 +1,19 @@
 """The registry of built-in types.
 
-To add a type, write a module with a tuple `TYPES` of `TypeDefinition` and list it in
-:mod:`exdbsql.schema.types.sql_types`. The parser of type names, `SqlType`, the binary protocol and ``pg_type`` then know
-it. Its casts, operators and functions go into :mod:`exdbsql.engine.query.functions.registry`.
+To add a type, write a module ``types`` with a tuple `TYPES` of `TypeDefinition` in a folder of
+:mod:`exdbsql.extensions`, and list all its names in the folder's manifest. The parser of type names, `SqlType`, the
+codec, both protocols and ``pg_type`` then know it. Its casts, operators and functions go into
+:mod:`exdbsql.engine.query.functions.registry`.
 """
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from functools import cache
+from itertools import chain
+from threading import RLock
 from typing import Any, Final, NamedTuple, Protocol
 
+from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.values.conversion import Conversions
 
@@ -37,6 +42,32 @@ class BinaryForm(NamedTuple):
     decode: Callable[[bytes], Any]
 
 
+class LengthModifier(NamedTuple):
+    """The number in parentheses after a type's name. It becomes `SqlType.length`, and it is the type's typmod.
+
+    Attributes:
+        maximum: the smallest length is 1.
+        default: the length if the unquoted name has none.
+        resize: fits a value to a length in an explicit cast. Without it, a cast checks as an assignment does.
+    """
+
+    maximum: int
+    default: int | None = None
+    resize: Callable[[Any, int], Any] | None = None
+
+
+class ArrowForm(NamedTuple):
+    """A type's column in Arrow and Parquet. The type's `coerce` must accept what such a column holds.
+
+    Attributes:
+        data_type: makes the Arrow type, given the module ``pyarrow``.
+        convert: converts a value that is not NULL to one that ``pyarrow.array`` accepts.
+    """
+
+    data_type: Callable[[Any], Any]
+    convert: Callable[[Any], Any]
+
+
 @dataclass(frozen=True, slots=True)
 class TypeDefinition:
     """A built-in type. The OIDs and the layout are PostgreSQL's, because clients rely on them.
@@ -55,6 +86,10 @@ class TypeDefinition:
         binary: None if :mod:`exdbsql.common.binary_values` has the format.
         io_prefix: what the names of the input and output functions start with, if that is not `short_name`.
         element_oid: ``typelem`` of a vector type.
+        modifier: None if the type takes no length.
+        has_order: False if values can be neither sorted nor compared for equality.
+        accepts: the Python classes of parameters that `coerce` converts where the context asks for this type.
+        arrow: None if Arrow gets the text.
     """
 
     name: str
@@ -71,6 +106,10 @@ class TypeDefinition:
     is_preferred: bool = False
     collation_oid: int = 0
     element_oid: int = 0
+    modifier: LengthModifier | None = None
+    has_order: bool = True
+    accepts: tuple[type, ...] = ()
+    arrow: ArrowForm | None = None
 
     @property
     def is_pseudo(self) -> bool:
@@ -82,24 +121,74 @@ class TypeDefinition:
         return (self.io_prefix or self.short_name) + suffix
 
 
+class _Index(dict[str, TypeDefinition]):
+    """Definitions by one kind of name. A lookup loads the folder whose manifest lists the name."""
+
+    def __init__(self, load: Callable[[str], None]) -> None:
+        self._load = load
+
+    def __missing__(self, name: str) -> TypeDefinition:
+        if name not in self:
+            raise KeyError(name)
+        return self[name]
+
+    def __contains__(self, name: object) -> bool:
+        return isinstance(name, str) and self.get(name) is not None
+
+    def get(self, name: str, default: Any = None) -> Any:
+        found = dict.get(self, name)
+        if found is None:
+            self._load(name)
+            found = dict.get(self, name, default)
+        return found
+
+
 class TypeRegistry:
-    """The built-in types by canonical name, short name and SQL spelling."""
+    """The types by canonical name, short name and SQL spelling. Iteration loads the types of all folders."""
 
     def __init__(self) -> None:
-        self.by_name: dict[str, TypeDefinition] = {}
-        self.by_short_name: dict[str, TypeDefinition] = {}
-        self.by_spelling: dict[str, TypeDefinition] = {}
+        self.by_name = _Index(self._load_named)
+        self.by_short_name = _Index(self._load_named)
+        self.by_spelling = _Index(self._load_named)
+        self._by_oid: dict[int, TypeDefinition] = {}
+        self._by_folder: dict[str, tuple[TypeDefinition, ...]] = {"": ()}
+        self._lock = RLock()
 
-    def register(self, definitions: Iterable[TypeDefinition]) -> None:
+    def register(self, definitions: Iterable[TypeDefinition], folder: str = "") -> None:
         """Add types. Raises InternalError if a name or an OID is taken."""
-        for new in definitions:
-            if new.name in self.by_name or any(new.oid in (old.oid, old.array_oid) for old in self):
+        added = tuple(definitions)
+        for new in added:
+            if new.name in self.by_name.keys() or new.oid in self._by_oid or new.array_oid in self._by_oid:  # noqa: SIM118 - no load
                 raise InternalError(f"type {new.name} or its OID {new.oid} is already registered")
+            self._by_oid.update({oid: new for oid in (new.oid, new.array_oid) if oid})
             self.by_name[new.name] = self.by_short_name[new.short_name] = new
             self.by_spelling.update(dict.fromkeys(new.spellings, new))
+        self._by_folder[folder] = self._by_folder.get(folder, ()) + added
+
+    def load(self, manifest: Manifest) -> tuple[TypeDefinition, ...]:
+        """The types of a folder, which are registered on the first call."""
+        if manifest.package not in self._by_folder:
+            definitions = manifest.load("types", "TYPES") or ()
+            with self._lock:
+                if manifest.package not in self._by_folder:
+                    self.register(definitions, manifest.package)
+        return self._by_folder[manifest.package]
+
+    def by_oid(self, oid: int) -> TypeDefinition | None:
+        """The type that has this OID, or whose array type has it. An unknown OID loads all folders."""
+        return self._by_oid.get(oid) or next((one for one in self if oid and oid in (one.oid, one.array_oid)), None)
+
+    def _load_named(self, name: str) -> None:
+        if (manifest := _manifests_by_type().get(name)) is not None:
+            self.load(manifest)
 
     def __iter__(self) -> Iterator[TypeDefinition]:
-        return iter(self.by_name.values())
+        return chain(self._by_folder[""], *map(self.load, manifests()))
+
+
+@cache
+def _manifests_by_type() -> dict[str, Manifest]:
+    return {name: manifest for manifest in manifests() for name in manifest.types}
 
 
 TYPES: Final = TypeRegistry()

@@ -29,6 +29,7 @@ any[]                 array.Array                    immutable sequence, of any 
 record                record.Record                  a row value; never stored
 composite types       record.Record                  see `composite_types`
 enum types            enum_value.EnumValue           equals its label, orders by declaration
+types of extensions   typed_value.TypedValue         see :mod:`exdbsql.extensions`
 ===================== ============================== =====================================================
 
 NULL is None in every type. All values are immutable and hashable. Their ``==``, ``hash`` and ``<`` follow SQL, except
@@ -55,7 +56,7 @@ from exdbsql.schema.types import (
     standard_types,
     text_types,
 )
-from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import Conversions
@@ -63,6 +64,7 @@ from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.typed_value import TypedValue
 
 for _module in (standard_types, identifier_types, network_types, record_types, row_version_types):
     TYPES.register(_module.TYPES)
@@ -94,7 +96,7 @@ class SqlType:
 
     Attributes:
         name: PostgreSQL's canonical name, e.g. ``integer``, ``character varying``, ``integer[]``; an enum's own name.
-        length: characters, of varchar(n) and char(n).
+        length: characters, of varchar(n) and char(n); the number of a `LengthModifier`.
         precision: digits, of numeric(p, s); digits of a second, of time(p), timestamp(p) and interval(p).
         scale: digits after the decimal point, of numeric(p, s).
         element: the type of the elements of an array type; None for the others.
@@ -140,6 +142,12 @@ class SqlType:
         For generated code: ``v if <guard> else coerce(v)``. Its names are in `GUARD_NAMES`. None: convert every value.
         """
         return self._guard.format(v=variable) if self._guard is not None else None
+
+    @property
+    def definition(self) -> TypeDefinition | None:
+        """The entry in the registry; None for arrays and for the user's types."""
+        is_derived = self.element is not None or self.is_enum or self.is_composite
+        return None if is_derived else TYPES.by_name.get(self.name)
 
     @property
     def is_integer(self) -> bool:
@@ -200,10 +208,12 @@ class SqlType:
 
     @property
     def has_order(self) -> bool:
-        """Whether values can be compared, as keys, sorting and grouping require. False only if they contain json."""
+        """Whether values can be compared, as keys, sorting and grouping require. json cannot."""
         if self.attributes is not None:
             return all(kind.has_order for _, kind in self.attributes)
-        return self.element.has_order if self.element is not None else self.is_enum or self.name != "json"
+        if self.element is not None:
+            return self.element.has_order
+        return (definition := self.definition) is None or definition.has_order
 
     @property
     def integer_range(self) -> tuple[int, int] | None:
@@ -218,7 +228,7 @@ class SqlType:
         if self.element is not None:
             element = self.element.represented_as
             return self if element is self.element else array_of(element)
-        definition = None if self.is_enum or self.is_composite else TYPES.by_name.get(self.name)
+        definition = self.definition
         return self if definition is None or definition.base is None else SqlType(definition.base)
 
     @property
@@ -240,6 +250,8 @@ class SqlType:
         if self.fields is not None:
             return f"interval {self.fields}" + ("" if self.precision is None else f"({self.precision})")
         if self.precision is None:
+            if (own := self.definition) and own.modifier and own.modifier.default:
+                return f'"{self.name}"'
             return "bpchar" if self.name == "character" else self.name
         if self.name == "numeric":
             return f"numeric({self.precision},{self.scale or 0})"
@@ -326,6 +338,8 @@ def type_of_value(value: object) -> SqlType | None:
     """The type of a Python value as an expression; None for None and for classes that are no SQL values."""
     if isinstance(value, int) and not isinstance(value, bool):
         return next((t for t in (INTEGER, BIGINT) if _in_range(t, value)), NUMERIC)
+    if isinstance(value, TypedValue):
+        return SqlType(value.type_name)
     if isinstance(value, (Array, list, tuple)):
         return _array_type_of(value)
     if isinstance(value, datetime):

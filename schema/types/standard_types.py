@@ -54,7 +54,7 @@ TYPES: Final = (
        is_preferred=True),
     _T("interval", "interval", 1186, 1187, 16, "Tdp",
        lambda t: interval_types.interval_conversions(t.precision, t.fields), io_prefix="interval_", is_preferred=True),
-    _T("json", "json", 114, 199, -1, "Uix", lambda _: json_types.json_conversions(), ("json",), io_prefix="json_"),
+    _T("json", "json", 114, 199, -1, "Uix", lambda _: json_types.json_conversions(), ("json",), io_prefix="json_", has_order=False),
     _T("jsonb", "jsonb", 3802, 3807, -1, "Uix", lambda _: json_types.jsonb_conversions(), ("jsonb",),
        io_prefix="jsonb_"),
     _T("unknown", "unknown", 705, 0, -2, "Xcp"),

@@ -27,6 +27,7 @@ from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.numbers import format_double, format_numeric, integer_to_numeric
 from exdbsql.schema.values.record import Record, format_record
+from exdbsql.schema.values.typed_value import TypedValue
 
 MAX_LENGTH = 10_485_760  # PostgreSQL's bound for varchar(n) and char(n)
 
@@ -59,7 +60,7 @@ _TEXT_BY_CLASS: tuple[tuple[type | tuple[type, ...], Callable[[Any], str]], ...]
     (datetime, _datetime_to_text),
     (date, format_date),
     (time, format_time),
-    ((UUID, Interval, Jsonb, EnumValue, Inet), str),
+    ((UUID, Interval, Jsonb, EnumValue, Inet, TypedValue), str),
     (timedelta, lambda value: str(Interval.from_timedelta(value))),
     (Array, lambda value: format_array(value, _element_to_text)),
     (Record, lambda value: format_record(map(_field_to_text, value.values, value.attributes))),

@@ -141,7 +141,7 @@ def _plain(name: str) -> SqlType:
 def read_plain_type(reader: TokenReader, token: Token) -> SqlType:
     name = token.value
     if name in TYPES.by_spelling:
-        return _plain(TYPES.by_spelling[name].name)
+        return _registered(reader, token)
     if name.startswith("_") and name[1:] in TYPES.by_short_name and is_built_in(name[1:]):
         element = read_plain_type(reader, token._replace(value=name[1:]))
         return array_of(element)
@@ -160,6 +160,24 @@ def read_plain_type(reader: TokenReader, token: Token) -> SqlType:
     if name == "float":
         return _float(reader)
     raise _unknown(reader, token)
+
+
+def _registered(reader: TokenReader, token: Token) -> SqlType:
+    definition = TYPES.by_spelling[token.value]
+    if definition.layout[0] == "D" and definition.binary is not None and reader.accept_symbol("("):
+        precision = _seconds_precision(reader, token.value)
+        reader.expect_symbol(")")
+        return SqlType(definition.name, precision=precision)
+    if definition.modifier is None:
+        return _plain(definition.name)
+    if (varying := TYPES.by_name.get(f"{token.value} varying")) is not None and reader.accept("varying"):
+        definition = varying
+    assert definition.modifier is not None
+    length = definition.modifier.default if token.kind is TokenKind.WORD else None
+    if reader.accept_symbol("("):
+        length = _bounded(reader, f"length for type {definition.short_name}", 1, definition.modifier.maximum)
+        reader.expect_symbol(")")
+    return SqlType(definition.name, length=length)
 
 
 def _numeric(reader: TokenReader) -> SqlType:
@@ -193,9 +211,9 @@ def _temporal(reader: TokenReader, name: str) -> SqlType:
     elif not zoned:
         reader.accept("without", "time", "zone")
     if name == "time":
-        if zoned:
+        if zoned and "timetz" not in TYPES.by_spelling:
             raise reader.not_supported("the type time with time zone", hint=_MISSING["timetz"])
-        return SqlType("time without time zone", precision=precision)
+        return SqlType(f"time {'with' if zoned else 'without'} time zone", precision=precision)
     return SqlType(f"timestamp {'with' if zoned else 'without'} time zone", precision=precision)
 
 

@@ -20,6 +20,7 @@ from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.json_text import MAX_DEPTH, too_deep
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.record import Record
+from exdbsql.schema.values.typed_value import TypedValue
 
 _SMALL: Final = frozenset((type(None), bool, int, float, Decimal, date, datetime))
 """What most values are, so that those are soon passed over."""
@@ -49,6 +50,8 @@ def room_behind(values: Iterable[Any], room: int) -> int:
             room = room_behind(value.values(), room_behind(value, room - 8 * len(value)))
         elif isinstance(value, (Array, Record)):
             room = room_behind(value, room - 8 * len(value))
+        elif isinstance(value, TypedValue):
+            room -= value.byte_size()
         if room < 0:
             break
     return room
@@ -65,7 +68,7 @@ def rows_fit(rows: Sequence[Sequence[Any]], room: int) -> bool:
                 continue
         except TypeError:  # NULL
             pass
-        if first is None or isinstance(first, (str, bytes, Array, Jsonb, Record)):
+        if first is None or isinstance(first, (str, bytes, Array, Jsonb, Record, TypedValue)):
             values = list(filter(None, map(itemgetter(at), rows)))
             if values and isinstance(values[0], (str, bytes)):
                 room -= sum(map(length_hint, values))
@@ -94,6 +97,8 @@ def memory_size(value: Any) -> int:
             elif isinstance(part, (list, Array, Record)):
                 size += OBJECT_BYTES + POINTER_BYTES * len(part)
                 pending.append(part)
+            elif isinstance(part, TypedValue):
+                size += OBJECT_BYTES + part.byte_size()
             else:
                 size += _SCALAR_BYTES
     return size
@@ -145,6 +150,8 @@ def _serialized_size(values: Iterable[Any], level: int | None, known: dict[tuple
                 if inner > _MEMOIZED_BYTES:
                     known[id(value), level] = inner
             size += inner
+        elif isinstance(value, TypedValue):
+            size += value.byte_size()
         if size > MAX_VALUE_BYTES:
             break
     return size

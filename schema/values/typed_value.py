@@ -1,10 +1,12 @@
 """The base class of the values of the types in :mod:`exdbsql.extensions`."""
 
+from typing import Any
+
 
 class TypedValue:
     """An immutable value that knows its type. Its ``==``, ``hash`` and ``<`` follow SQL, and `str` gives its text form.
 
-    The codec, the drivers and the shell handle such a value through its `TypeDefinition` alone.
+    The codec, the drivers and the shell handle such a value through these methods and its `TypeDefinition` alone.
     """
 
     __slots__ = ()
@@ -13,3 +15,19 @@ class TypedValue:
     def type_name(self) -> str:
         """The name of its `TypeDefinition`."""
         raise NotImplementedError
+
+    def byte_size(self) -> int:
+        """The approximate size, for memory limits. Override it if the text is slow to make."""
+        return len(str(self))
+
+    def to_json(self) -> Any:
+        """The value for ``to_json``: a string, or a dict or list of plain values."""
+        return str(self)
+
+    def to_python(self) -> Any:
+        """The value that the Python driver returns. The type's `coerce` must accept it."""
+        return self
+
+    def distribution_key(self) -> Any:
+        """Plain SQL values that are equal if the values are equal. Exchanges hash them to choose a node."""
+        return str(self)

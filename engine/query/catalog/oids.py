@@ -114,7 +114,7 @@ def type_oid(t: SqlType) -> int:
     element = t.element or t
     if isinstance(element, Composite) and element.source != "type":
         return row_type_oids(relation_of(element.name))[t.is_array]
-    if element.is_enum or element.name not in TYPES.by_name:
+    if element.definition is None:
         return user_type_oids(element.name)[t.is_array]
     return built_in_type_oid(t.name)
 
@@ -134,7 +134,7 @@ def type_modifier(t: SqlType) -> int:
     """The modifier (typmod) that stands for length, or precision and scale; -1 for none."""
     t = t.element or t
     if t.length is not None:
-        return t.length + 4
+        return t.length + 4 if t.is_text else t.length
     if t.name == "numeric" and t.precision is not None:
         return (t.precision << 16 | (t.scale or 0) & 0x7FF) + 4
     if t.name == "interval" and (t.fields is not None or t.precision is not None):

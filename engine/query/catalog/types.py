@@ -92,7 +92,9 @@ def format_type(names: dict[int, str], oid: int | None, modifier: int | None) ->
     shown = base = name.removesuffix("[]")
     if modifier is None or base not in TYPES.by_name:
         return name
-    if modifier < 0:
+    if TYPES.by_name[base].modifier is not None:
+        shown = str(SqlType(base, length=modifier if modifier > 0 else None))
+    elif modifier < 0:
         shown = "bpchar" if base == "character" else base
     elif modifier > 4 and base.startswith("character"):
         shown = f"{base}({modifier - 4})"

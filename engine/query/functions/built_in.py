@@ -20,7 +20,6 @@ from exdbsql.engine.query.functions import (
 )
 from exdbsql.engine.query.functions.registry import Module, Registry
 from exdbsql.schema.base.manifests import manifests
-from exdbsql.schema.types.registry import TYPES
 
 _MODULES: Final = (
     standard_casts.MODULE,
@@ -52,8 +51,6 @@ def register_all(registry: Registry) -> None:
     """Fill an empty registry."""
     for module in _MODULES:
         registry.register(module)
-    for manifest in manifests():
-        TYPES.register(manifest.load("types", "TYPES") or ())
     for manifest in manifests():
         registry.register(manifest.load("functions", "MODULE") or Module())
     for alias, name in _ALIASES.items():

@@ -6,7 +6,7 @@ text, and dates become timestamps. The registry says which other conversions nee
 away from zero, round floats half to even, and truncate text to the length of a varchar(n).
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext
@@ -251,8 +251,20 @@ def apply_modifiers(expr: Expr, target: SqlType, *, explicit: bool) -> Expr:
         if target.name == "character":
             template += f".ljust({target.length})"
         return Call(target, expr.nullable, "cast", template, (expr,))
-    name = f"coerce_{_identifier(target)}"
-    return Call(target, expr.nullable, "cast", f"{name}({{0}})", (expr,), names=((name, target.coerce),))
+    name, fit = f"coerce_{_identifier(target)}", target.coerce
+    if explicit and (resize := _resizer(target)) is not None:
+        name, fit = f"resize_{_identifier(target)}", resize
+    return Call(target, expr.nullable, "cast", f"{name}({{0}})", (expr,), names=((name, fit),))
+
+
+def _resizer(target: SqlType) -> Callable[[Any], Any] | None:
+    """The function that an explicit cast applies for a `LengthModifier`, if it differs from an assignment."""
+    if target.element is not None:
+        each = _resizer(target.element)
+        return None if each is None else lambda array: map_array(array, each)
+    definition, length = target.definition, target.length
+    resize = definition.modifier.resize if definition and definition.modifier else None
+    return None if resize is None or length is None else lambda value: resize(value, length)
 
 
 def with_fields(text: Expr, target: SqlType) -> Expr:

@@ -27,6 +27,7 @@ from exdbsql.schema.values.session_zone import (
     displayed,
     offset_text,
 )
+from exdbsql.schema.values.typed_value import TypedValue
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 _NODES: Final = frozenset((type(None), bool, int, str))
@@ -57,6 +58,8 @@ def node_of(value: Any) -> Any:
         return [node_of(element) for element in value]
     if isinstance(value, Record):
         return _object_of(value)
+    if isinstance(value, TypedValue):
+        return Jsonb(value.to_json()).root
     return scalar_text(value)
 
 

@@ -85,7 +85,7 @@ def _fits(slot: Slot, value: Any) -> bool:
     if t.element is not None and isinstance(value, _SEQUENCES):
         return all(_fits(Slot(t.element), element) for element in _samples(value))
     own = own_type(value)
-    if own is None or own.name == t.name:
+    if own is None or own.name == t.name or ((definition := t.definition) and isinstance(value, definition.accepts)):
         return True
     if t.is_numeric and own.is_numeric:
         return _number_fits(slot, t, own, value)
