@@ -164,11 +164,12 @@ class IsTruth(Expression):
 
 @dataclass(slots=True, eq=False, repr=False)
 class IsDistinct(Expression):
-    """IS [NOT] DISTINCT FROM."""
+    """IS [NOT] DISTINCT FROM. With `is_symbol` it is written ``<=>``, which an extension may define."""
 
     left: Expression
     right: Expression
     negated: bool
+    is_symbol: bool = False
 
 
 @dataclass(slots=True, eq=False, repr=False)

@@ -1,7 +1,7 @@
 """Reads an expression by the precedence of its operators (PostgreSQL's manual, section 4.1.6).
 
 Two cases that PostgreSQL rejects have a meaning here. Comparisons can be chained, and ``<`` then binds before ``=``.
-The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the concatenation.
+The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the concatenation. So does ``<=>``.
 """
 
 from typing import Final
@@ -13,10 +13,12 @@ from exdbsql.schema.syntax import nodes, operands
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import END, PARAMETER, STRING, Reader
 
-OR, AND, NOT, IS, EQUALITY, ORDERING, PREDICATE, MATCH, OTHER, SUM, PRODUCT, POWER, AT, COLLATE, SIGN = range(1, 16)
+OR, AND, NOT, IS, EQUALITY, ORDERING, PREDICATE, DISTANCE, MATCH, OTHER = range(1, 11)
+SUM, PRODUCT, POWER, AT, COLLATE, SIGN = range(11, 17)
 
 _SYMBOLS: Final = {
-    **dict.fromkeys(("=", "==", "<>", "!=", "<=>"), EQUALITY),
+    **dict.fromkeys(("=", "==", "<>", "!="), EQUALITY),
+    "<=>": DISTANCE,
     **dict.fromkeys(("<", "<=", ">", ">="), ORDERING),
     **dict.fromkeys(("~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*"), MATCH),
     **dict.fromkeys("+-", SUM),
@@ -113,8 +115,9 @@ def _chain(reader: Reader, first: Expression, level: int) -> Expression:
 def _operator_name(reader: Reader) -> str:
     """The lexer makes every ``?`` a placeholder. Where an operator stands, it is a part of that operator."""
     if reader.accept("operator", "("):
-        if reader.is_name() and not reader.accept("pg_catalog", "."):
-            raise reader.unsupported("an operator outside pg_catalog")
+        if reader.is_name():  # The operators of extensions are visible in every schema.
+            reader.take()
+            reader.expect(".")
         if reader.key != PARAMETER and not OPERATOR_CHARACTERS.issuperset(reader.key):
             raise reader.error(expected="an operator")
         op = _operator_name(reader)
@@ -131,7 +134,9 @@ def _binary(reader: Reader, left: Expression, level: int) -> Expression:
     if reader.key in _QUANTIFIERS:
         return _quantified(reader, start, op, left)
     right = read_expression(reader, level)
-    return nodes.IsDistinct(start, left, right, True) if op == "<=>" else nodes.Operator(start, op, left, right)
+    if op == "<=>":
+        return nodes.IsDistinct(start, left, right, True, is_symbol=True)
+    return nodes.Operator(start, op, left, right)
 
 
 def _quantified(reader: Reader, start: int, op: str, left: Expression) -> Expression:

@@ -15,6 +15,7 @@ from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.functions.conversions import common_type
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.relative_dates import is_relative
+from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
@@ -24,7 +25,7 @@ from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_pseudo
-from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NUMERIC, TEXT, VARCHAR, SqlType, array_of
+from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, JSONB, NUMERIC, TEXT, VARCHAR, SqlType, array_of
 from exdbsql.schema.values.session_zone import in_utc
 
 _NEVER, _OR, _AND, _NOT, _OPERATOR, _SUM, _PRODUCT, _ATOM = range(8)
@@ -143,7 +144,9 @@ class _Printer:
             case syntax.Operator():
                 return self._binary(node.left, node.op, node.right)
             case syntax.Prefix():
-                return self._compound(f"{node.op} {self._operand(self.print(node.operand))}")
+                registered = extension_operators.overload(node.op, (self._type(node.operand),))
+                operand = self._as(node.operand, registered and registered.args[0])
+                return self._compound(f"{node.op} {self._operand(operand)}")
             case syntax.Logical():
                 return self._logical(_AND if node.op == "and" else _OR, [self._as(one, BOOLEAN) for one in node.args])
             case syntax.Not():
@@ -153,6 +156,8 @@ class _Printer:
             case syntax.IsTruth():
                 word = "UNKNOWN" if node.value is None else str(node.value).upper()
                 return self._compound(f"{self._operand(self.print(node.operand))} IS {'NOT ' * node.negated}{word}")
+            case syntax.IsDistinct(is_symbol=True) if self._type(node) != BOOLEAN:
+                return self._binary(node.left, "<=>", node.right)
             case syntax.IsDistinct():
                 test = self._binary(node.left, "=", node.right, "IS DISTINCT FROM")
                 return self._not(test) if node.negated else test
@@ -246,7 +251,8 @@ class _Printer:
     def _binary(self, left: syntax.Expression, op: str, right: syntax.Expression, word: str = "") -> _Printed:
         types = implicit_casts.of_operator(op, self._type(left), self._type(right))
         first = self._as(left, types[0])
-        second = self._path(right) if op in ("@?", "@@") else self._as(right, types[1])
+        is_path = op in ("@?", "@@") and types[0] in (None, JSONB)
+        second = self._path(right) if is_path else self._as(right, types[1])
         precedence = _ARITHMETIC.get(op, _OPERATOR)
         least = (_ATOM, _ATOM) if precedence == _OPERATOR else (precedence, precedence + 1)
         text = f"{self._operand(first, least[0])} {word or op} {self._operand(second, least[1])}"

@@ -50,7 +50,7 @@ from exdbsql.engine.query.ir.expressions import (
     null,
 )
 from exdbsql.engine.query.ir.plan import AggregateCall, Plan, output_columns, used_rels
-from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics import single_evaluation as once
 from exdbsql.engine.query.semantics.context import COMPARE, StatementContext
 from exdbsql.engine.query.semantics.in_literals import stranger
@@ -212,7 +212,10 @@ class ExpressionBinder:
     def is_distinct(self, node: syntax.IsDistinct) -> Expr:
         if rows.is_row(node.left) or rows.is_row(node.right):
             return rows.distinct_from(self, node)
-        left, right = operators.comparable(self.context, node, "=", self.bind(node.left), self.bind(node.right))
+        left, right = self.bind(node.left), self.bind(node.right)
+        if node.is_symbol and (registered := extension_operators.overload("<=>", (left.type, right.type))):
+            return operators.call_of(self.context, node, registered, (left, right))
+        left, right = operators.comparable(self.context, node, "=", left, right)
         return IsDistinct(BOOLEAN, False, left, right, node.negated)
 
     def between(self, node: syntax.Between) -> Expr:

@@ -10,6 +10,7 @@ from typing import Final
 from exdbsql.engine.query.functions.conversions import common_type
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import resolve
+from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.schema.types.sql_types import (
     BPCHAR,
     CIDR,
@@ -37,6 +38,8 @@ _TAKE_BPCHAR: Final = ("length", "char_length", "character_length", "octet_lengt
 
 def of_operator(op: str, left: SqlType | None, right: SqlType | None) -> Types:
     """The operand types of a binary operator. An untyped literal has the type None."""
+    if registered := extension_operators.overload(op.lstrip("!") if op in _PATTERNS else op, (left, right)):
+        return registered.args
     a, b = left or right or TEXT, right or left or TEXT
     if op in _PATTERNS and a.is_text:
         return a if left in (BPCHAR, NAME) else TEXT, TEXT

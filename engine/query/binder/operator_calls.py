@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder import records, rows, texts
 from exdbsql.engine.query.functions.registry import REGISTRY
-from exdbsql.engine.query.functions.signatures import resolve
+from exdbsql.engine.query.functions.signatures import is_extension_type, resolve
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
-from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, CIDR, DOUBLE, INET, INTEGER, NUMERIC, TEXT
+from exdbsql.schema.types.sql_types import BIGINT, CIDR, DOUBLE, INET, INTEGER, JSONB, NUMERIC, TEXT
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -48,6 +48,10 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
 def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
     """An operator other than a comparison, with its bound operands."""
     context, op = binder.context, node.op
+    if registered := extension_operators.overload(op, (left.type, right.type)):
+        return operators.call_of(context, node, registered, (left, right))
+    if not any(side.type is not None and side.type.is_array for side in (left, right)):
+        left, right = extension_operators.as_text(left), extension_operators.as_text(right)
     if op in _ARITHMETIC:
         return operators.arithmetic(context, node, op, left, right)
     if op == "||":
@@ -62,7 +66,7 @@ def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: 
         return _bitwise(context, node, left, right)
     if op in ("<<", ">>") and not {left.type, right.type} & {INET, CIDR}:
         return _shift(context, node, left, right)
-    if op in ("@?", "@@") and right.type is None:
+    if op in ("@?", "@@") and right.type is None and left.type in (None, JSONB):
         right = operators.coerced(context, node, right, TEXT)
     found = operators.find_operator(context, node, op, left, right)
     if found is None:
@@ -93,10 +97,12 @@ def _shift(context: StatementContext, node: syntax.Operator, left: Expr, right: 
 def prefix(binder: ExpressionBinder, node: syntax.Prefix) -> Expr:
     """``op operand``."""
     context, arg = binder.context, binder.bind(node.operand)
+    if registered := extension_operators.overload(node.op, (arg.type,)):
+        return operators.call_of(context, node, registered, (arg,))
     match node.op:
         case "-":
             return _lowest_integer(context, node.operand, arg) or operators.negation(context, node, arg)
-        case "+":
+        case "+" if not is_extension_type(arg.type):
             return arg
         case "~" if arg.type is None:
             raise operators.ambiguous(context, node, "~", 1)

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder import operator_calls, rows, structures, texts
 from exdbsql.engine.query.functions.conversions import compared_as
+from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.ir.expressions import Call, Case, Column, Const, Expr, IsNull, Not, Quantified, null, true
 from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Plan, Project, output_columns
 from exdbsql.engine.query.library import array_values as arrays
-from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.context import COMPARE
 from exdbsql.engine.query.semantics.outputs import comparable_with_query, settle
 from exdbsql.schema import sqlstate
@@ -28,8 +29,11 @@ def bind(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
     """Any operator with ANY or ALL."""
     if isinstance(node.right, syntax.Query):
         return _of_query(binder, node, node.right)
-    left, items = binder.bind(node.left), binder.bind(node.right)
-    if node.op in texts.MATCH_OPERATORS:
+    return _of_items(binder, node, binder.bind(node.left), binder.bind(node.right))
+
+
+def _of_items(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
+    if node.op in texts.MATCH_OPERATORS and not (is_extension_type(left.type) or is_extension_type(items.type)):
         return texts.match_quantified(binder.context, node, left, items)
     return _of_array(binder, node, left, items)
 
@@ -37,7 +41,7 @@ def bind(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
 def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Query) -> Expr:
     context, op = binder.context, operators.COMPARISONS.get(node.op)
     if node.op in texts.MATCH_OPERATORS:
-        return texts.match_quantified(context, node, binder.bind(node.left), structures.array_of_query(binder, query))
+        return _of_items(binder, node, binder.bind(node.left), structures.array_of_query(binder, query))
     if rows.is_row(node.left) and (node.op, node.is_all) in (("=", False), ("<>", True)):
         found = binder.in_query(node, node.left, query)
         return Not(BOOLEAN, found.nullable, found) if node.is_all else found
@@ -59,7 +63,9 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
 def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
     context, op = binder.context, operators.COMPARISONS.get(node.op)
     if items.type is None:
-        items = operators.resolved(context, node.right, items, array_of(left.type.unconstrained if left.type else TEXT))
+        registered = extension_operators.overload(node.op, (left.type, None))
+        wanted = (registered and registered.args[1]) or left.type or TEXT
+        items = operators.resolved(context, node.right, items, array_of(wanted.unconstrained))
     element = items.known_type.element
     if element is None:
         raise context.error(node.right, "op ANY/ALL (array) requires array on right side", sqlstate.WRONG_OBJECT_TYPE)

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.query.binder import variadic
 from exdbsql.engine.query.ir.expressions import Call, Expr, Not
 from exdbsql.engine.query.library.array_values import quantified_array
-from exdbsql.engine.query.library.similar_patterns import similar_to
+from exdbsql.engine.query.library.similar_patterns import like_escape, similar_to, similar_to_escape
 from exdbsql.engine.query.runtime import text as runtime
 from exdbsql.engine.query.runtime.regular_expressions import regexp_ilike, regexp_like
-from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.collation_derivation import with_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
@@ -31,12 +31,14 @@ _MATCHERS: Final[dict[str, Callable[..., Any]]] = {
     "similar_to": similar_to,
 }
 _OPERATORS: Final = {"~~": "like", "~~*": "ilike", "~": "regexp_like", "~*": "regexp_ilike", "similar to": "similar_to"}
+_SYMBOLS: Final = {name: op for op, name in _OPERATORS.items()} | {"similar_to": "~"}
 MATCH_OPERATORS: Final = {negation + op: name for op, name in _OPERATORS.items() for negation in ("", "!")}
 
 
 @overridable
 def text_argument(context: StatementContext, node: syntax.Node, arg: Expr, what: str, *, padded: bool = False) -> Expr:
     """An argument that must be a text. With `padded`, a char(n) keeps its trailing spaces."""
+    arg = extension_operators.as_text(arg)
     if arg.type is not None and not arg.type.is_text:
         message = f"argument of {what.upper()} must be type text, not {arg.type}"
         raise context.error(node, message, sqlstate.UNDEFINED_FUNCTION, "cast it: CAST(... AS text)")
@@ -51,12 +53,27 @@ def like(binder: ExpressionBinder, node: syntax.Like) -> Expr:
     return _match(binder.context, node, "similar_to" if node.kind == "similar" else node.kind, args, node.negated)
 
 
+def _registered_match(context: StatementContext, node: syntax.Node, name: str, operands: list[Expr]) -> Expr | None:
+    """The match by an extension's operator. The pattern is first restated without its escape character."""
+    op, (subject, pattern, *escape) = _SYMBOLS[name], operands
+    restate = similar_to_escape if name == "similar_to" else like_escape if escape else None
+    found = extension_operators.overload(op, (subject.type, TEXT if restate else pattern.type))
+    if found is not None and restate is not None:
+        args = tuple(text_argument(context, node, arg, name) for arg in (pattern, *escape))
+        template = "restate({0}, {1})" if escape else "restate({0})"
+        nullable = any(arg.nullable for arg in args)
+        pattern = Call(TEXT, nullable, restate.__name__, template, args, names=(("restate", restate),))
+    return found and operators.call_of(context, node, found, (subject, pattern))
+
+
 def match_operator(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
     """One of `MATCH_OPERATORS`."""
     return _match(context, node, MATCH_OPERATORS[node.op], [left, right], node.op.startswith("!"))
 
 
 def _match(context: StatementContext, node: syntax.Node, name: str, operands: list[Expr], negated: bool) -> Expr:
+    if registered := _registered_match(context, node, name, operands):
+        return Not(BOOLEAN, registered.nullable, registered) if negated else registered
     if name == "like" and any(arg.type == BYTEA for arg in operands):
         operands = [
             _as_characters(operators.implicit(context, node, arg, BYTEA, "argument of LIKE")) for arg in operands

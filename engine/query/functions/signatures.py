@@ -3,6 +3,9 @@
 Resolution is a simplified form of PostgreSQL's (manual, section 10.3). Among the overloads to which all arguments
 convert implicitly, the one with the most exact matches wins. A tie between timestamp types goes to timestamptz, which is the
 preferred type of its category. Table order breaks other ties, as for literals of unknown type.
+
+An overload with an extension's type applies to arguments without such a type only if no other overload fits. Among such
+overloads, an unknown argument is text if possible, and else it has the type of the other arguments.
 """
 
 from __future__ import annotations
@@ -10,12 +13,15 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum
+from functools import cache
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
 from exdbsql.schema.base.declared_settings import DeclaredSetting
+from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.model.routines import Volatility
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
 
 
@@ -98,17 +104,52 @@ class Resolved:
     columns: tuple[tuple[str, SqlType], ...] = ()
 
 
+def is_extension_type(kind: Kind | None) -> bool:
+    """Whether a folder of :mod:`exdbsql.extensions` defines a type, or the elements of an array type."""
+    if not isinstance(kind, SqlType):
+        return False
+    t = kind.element or kind
+    return t.labels is None and t.attributes is None and _is_in_manifest(t.name)
+
+
+@cache
+def _is_in_manifest(name: str) -> bool:
+    definition = TYPES.by_name.get(name)
+    return definition is not None and any(definition.short_name in manifest.types for manifest in manifests())
+
+
+def takes_extension_type(function: Function) -> bool:
+    """Whether an overload has a parameter for which `is_extension_type` holds."""
+    return any(map(is_extension_type, function.args))
+
+
 def resolve(candidates: Sequence[Function], types: Sequence[SqlType | None]) -> Resolved | None:
     """The overload for arguments of these types (None: unknown); None where no one fits."""
+    tied = _best(candidates, types)
+    if any(takes_extension_type(one.function) for one in tied):
+        if not any(map(is_extension_type, types)):
+            tied = _best([one for one in candidates if not takes_extension_type(one)], types) or tied
+        if any(takes_extension_type(one.function) for one in tied):
+            return max(tied, key=lambda one: _preference(types, one.args))
+    if not tied:
+        return None
+    return tied[0] if len(tied) == 1 else preferred_overload(tied)
+
+
+def _preference(types: Sequence[SqlType | None], args: Sequence[SqlType | None]) -> tuple[int, int]:
+    """How many arguments become text, and how many unknown ones take the type of another argument."""
+    pairs, known = list(zip(types, args, strict=True)), {t.name for t in types if t is not None}
+    return sum(a == TEXT for _, a in pairs), sum(t is None and a is not None and a.name in known for t, a in pairs)
+
+
+def _best(candidates: Sequence[Function], types: Sequence[SqlType | None]) -> list[Resolved]:
     tied: list[Resolved] = []
     best_score = (-1, 0)
     for function in candidates:
         found = _fitted(function, types)
         if found is not None and (score := _score(types, found.args)) >= best_score:
             tied, best_score = [*tied, found] if score == best_score else [found], score
-    if not tied:
-        return None
-    return tied[0] if len(tied) == 1 else preferred_overload(tied)
+    return tied
 
 
 @overridable
