@@ -145,7 +145,7 @@ class _Printer:
                 return self._binary(node.left, node.op, node.right)
             case syntax.Prefix():
                 registered = extension_operators.overload(node.op, (self._type(node.operand),))
-                operand = self._as(node.operand, registered and registered.args[0])
+                operand = self._as(node.operand, registered.args[0] if registered else None)
                 return self._compound(f"{node.op} {self._operand(operand)}")
             case syntax.Logical():
                 return self._logical(_AND if node.op == "and" else _OR, [self._as(one, BOOLEAN) for one in node.args])

@@ -63,7 +63,7 @@ def _registered_match(context: StatementContext, node: syntax.Node, name: str, o
         template = "restate({0}, {1})" if escape else "restate({0})"
         nullable = any(arg.nullable for arg in args)
         pattern = Call(TEXT, nullable, restate.__name__, template, args, names=(("restate", restate),))
-    return found and operators.call_of(context, node, found, (subject, pattern))
+    return None if found is None else operators.call_of(context, node, found, (subject, pattern))
 
 
 def match_operator(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
