@@ -19,6 +19,7 @@ from typing import Any, Final, TypeVar, cast
 
 from exdbsql.engine.builds.build import Build, Source
 from exdbsql.engine.builds.index_build import IndexBuild
+from exdbsql.engine.builds.inverted_build import InvertedBuild
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.builds.table_build import Conversion, TableBuild
 from exdbsql.engine.mvcc.index import Index
@@ -145,7 +146,7 @@ class Builder:
             Error: a duplicate, or the error of an expression.
         """
         source: Source = self._sources.get(index.store, index.store)
-        build = IndexBuild(source, index, duplicate, may_fail=may_fail)
+        build = (InvertedBuild if index.is_inverted else IndexBuild)(source, index, duplicate, may_fail=may_fail)
         build = self._finished(
             build, (index.is_primary, may_fail and index.is_computed, recipe), f"building index {index.name}"
         )

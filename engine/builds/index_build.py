@@ -72,11 +72,14 @@ class IndexBuild(Build):
             if self._is_only_ordered and not isinstance(entries, GroupedEntries):
                 entries.ordered.add_sorted(sorted_values(keys))
             else:
-                pairs, before = self._pairs(keys, delta.new_rows[part], self._value_of), len(entries.buckets)
-                entries.add_many(pairs)
-                if self._index.unique and len(entries.buckets) - before < len(pairs):
-                    self._refuse_duplicates(pairs)
+                self._insert(self._pairs(keys, delta.new_rows[part], self._value_of))
             yield len(keys)
+
+    def _insert(self, pairs: list[tuple[Any, Key]]) -> None:
+        entries, before = self.entries, len(self.entries.buckets)
+        entries.add_many(pairs)
+        if self._index.unique and len(entries.buckets) - before < len(pairs):
+            self._refuse_duplicates(pairs)
 
     def _refuse_duplicates(self, pairs: Iterable[tuple[Any, Key]]) -> None:
         for value, _ in pairs:

@@ -7,6 +7,7 @@ from typing import Protocol
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.builds.table_build import Conversion
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.inverted_index import with_companions
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dots
@@ -115,7 +116,7 @@ def indexes_for(
     """The indexes of a table's constraints and those that the dictionary lists. Missing ones are built."""
     there = {**store.indexes, **(known or {})}
     indexes: dict[str, Index] = {}
-    for definition in [*unique_definitions(table), *made.indexes_of(table.name)]:
+    for definition in [*unique_definitions(table), *with_companions(table, made)]:
         found = there.get(definition.name)
         indexes[definition.name] = (
             found
@@ -126,5 +127,11 @@ def indexes_for(
 
 
 def _is(index: Index, definition: IndexDef) -> bool:
-    mine = (index.unique, index.definition, index.where, index.nulls_equal)
-    return mine == (definition.unique, definition.columns, definition.where, definition.nulls_not_distinct)
+    mine = (index.unique, index.definition, index.where, index.nulls_equal, index.method)
+    return mine == (
+        definition.unique,
+        definition.columns,
+        definition.where,
+        definition.nulls_not_distinct,
+        definition.method,
+    )

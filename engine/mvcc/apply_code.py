@@ -49,7 +49,7 @@ _KEEP_PREIMAGE: Final = f"""\
 def _compile_changes_indexes(store: "TableStore") -> Callable[..., bool]:
     """Generate a test of whether a batch of updates may change a secondary index."""
     indexes = store.secondary_indexes()
-    if not indexes or any(index.is_computed for index in indexes):
+    if not indexes or any(index.is_computed or index.is_inverted for index in indexes):
         return lambda former, rows: True
     positions = sorted({at for index in indexes for at in index.positions})
     lines = [
@@ -68,7 +68,7 @@ def _index_lines(index: Index, name: str) -> tuple[list[str], list[str], list[st
         arguments = "key" if index.width == 1 else "key, key"
         return [f"{name}.sorted_part.add({arguments})"], [f"{name}.sorted_part.remove({arguments})"], []
     add = remove = move = ["store.has_gone = True", f"{name}.replace(key, old, row, version)"]
-    if index.is_computed:
+    if index.is_computed or index.is_inverted:
         return add, remove, move
 
     def value(row: str) -> str:

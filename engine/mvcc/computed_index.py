@@ -64,7 +64,7 @@ class ComputedIndex(Index):
         )
         subject = f"the expression of index {definition.name}"
         self.verify = with_known_errors(subject, function.value_of)
-        self.where = definition.where
+        self.where, self.method = definition.where, definition.method
         self.bound: Any = None
         self.finds_all = False
         self.compile = compile
@@ -97,7 +97,9 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
     """
     if definition.is_plain:
         nulls_equal = definition.nulls_not_distinct
-        return Index(store, definition.name, definition.columns, definition.unique, nulls_equal=nulls_equal)
+        index = Index(store, definition.name, definition.columns, definition.unique, nulls_equal=nulls_equal)
+        index.method = definition.method
+        return index
     return ComputedIndex(
         store, definition, partial(compiler().index_function, store.definition, definition, dictionary)
     )

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.mvcc.versions import Row
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.schema.model.table import Check, IndexDef, Table, View
+    from exdbsql.schema.types.sql_types import SqlType
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +43,7 @@ class DefinitionCompiler:
     default_function: Callable[[Table, Catalog, int], Callable[[Any], Any]]
     change_function: Callable[..., Callable[..., Row]]
     index_function: Callable[[Table, IndexDef, Dictionary], IndexFunction]
+    part_types: Callable[[Table, IndexDef, Dictionary], list[SqlType]]
     check_is_volatile: Callable[[Dictionary, Table, Check], bool]
     change_is_volatile: Callable[[Dictionary, Table, str], bool]
     default_is_volatile: Callable[[Dictionary, Table, int], bool]

@@ -12,7 +12,7 @@ finds every visible row at any point in a concurrent commit.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from itertools import compress
+from itertools import compress, pairwise
 from operator import is_not, itemgetter, ne
 from sys import maxsize
 from typing import TYPE_CHECKING, Any, ClassVar, Final
@@ -21,8 +21,10 @@ from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.entries import ColumnEntries, keys_of_bucket, keys_of_buckets
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.keys import KeyOrder, KeyPart, has_null, value_reader
+from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.errors import InternalError
 from exdbsql.schema.model.table import IndexColumn, Table, UniqueKey
 
 if TYPE_CHECKING:
@@ -85,8 +87,10 @@ class Index:
         value_of: reads the value from a row; never fails.
         verify: the same, and raises the error of an expression that fails.
         where: the condition of a partial index, or None.
+        method: the declared one.
         finds_all: whether every row has an entry, under the values of its columns.
         is_computed: whether its values are more than the values of columns (:mod:`exdbsql.engine.mvcc.computed_index`).
+        is_inverted: whether it has postings instead of buckets (:mod:`exdbsql.engine.mvcc.inverted_index`).
         nulls_equal: whether NULL is a value like any other for uniqueness.
         entries, buckets, sorted_part, gone: see the module.
     """
@@ -100,6 +104,7 @@ class Index:
         "entries",
         "finds_all",
         "gone",
+        "method",
         "name",
         "nulls_equal",
         "order",
@@ -116,6 +121,7 @@ class Index:
 
     is_primary: ClassVar[bool] = False
     is_computed: ClassVar[bool] = False
+    is_inverted: ClassVar[bool] = False
 
     def __init__(
         self,
@@ -156,6 +162,7 @@ class Index:
         self.value_of = value_of
         self.verify = value_of
         self.where: str | None = None
+        self.method = "btree"
         self.finds_all = True
         self.gone: Gone | LazyGone = {}
         self.split = self._split()
@@ -244,6 +251,22 @@ class Index:
     def has_duplicates(self) -> bool:
         """Whether a bucket may have several keys."""
         return not self.is_primary and len(self.buckets) < len(self.store.rows)
+
+    def size(self) -> int:
+        """Estimate the bytes of the entries."""
+        return len(self.store.rows) * KEY_ENTRY_BYTES
+
+    def check(self) -> None:
+        """Raise InternalError if the entries disagree with the rows."""
+        expected: dict[Any, set[Key]] = {}
+        for value, key in self.pairs(self.store.rows, self.store.rows.values()):
+            expected.setdefault(value, set()).add(key)
+        if not self.is_primary and {value: set(self.keys(value)) for value in self.buckets} != expected:
+            raise InternalError(f"index {self.name} of table {self.store.name} differs from the rows")
+        found = list(self.sorted_part)
+        values = set(self.store.rows if self.is_primary else filter(self.is_ordered, expected))
+        if set(found) != values or not all(a < b for a, b in pairwise(found)):
+            raise InternalError(f"the order of index {self.name} of table {self.store.name} is broken")
 
     # What a commit does, under the commit lock
 

@@ -5,7 +5,17 @@ A `Search` may match more rows than its predicate, because the predicate is test
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
+
+from exdbsql.schema.base.declared_settings import DeclaredSetting
+from exdbsql.schema.types.sql_types import SqlType
+
+
+class Span(NamedTuple):
+    """A term that stands for the numbers from `low` to `high`, both included. They may be infinite, but not NaN."""
+
+    low: float
+    high: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -23,6 +33,14 @@ class Prefix:
 
 
 @dataclass(frozen=True, slots=True)
+class Overlap:
+    """The rows that have a `Span` that starts at or before `high` and ends at or after `low`."""
+
+    low: float
+    high: float
+
+
+@dataclass(frozen=True, slots=True)
 class AtLeast:
     """The rows that match `count` or more of the parts. A count of 0 matches every row."""
 
@@ -30,7 +48,7 @@ class AtLeast:
     parts: "tuple[Search, ...]"
 
 
-Search: TypeAlias = Term | Prefix | AtLeast
+Search: TypeAlias = Term | Prefix | Overlap | AtLeast
 
 
 def all_of(parts: Iterable[Search]) -> Search:
@@ -51,9 +69,13 @@ class OperatorClass:
     Attributes:
         method: the index method, such as ``gin``.
         type: the canonical name of the indexed type, or ``anyarray`` or ``anyrange``.
-        terms: gives the terms of a value that is not NULL, and never fails. None if the index is an ordered one.
+        terms: gives the terms of a value that is not NULL, and never fails. None if the index is not inverted.
         searches: by operator, makes the search for ``indexed OPERATOR operand``. The operand is not NULL.
-            LIKE is ``~~`` and ILIKE is ``~~*``.
+            LIKE is ``~~`` and ILIKE is ``~~*``. A backslash is their escape character.
+        settings: by operator, the setting whose value its search gets after the operand.
+        commutators: maps OP to the operator of `searches` that serves ``operand OP indexed``. ``@>`` and ``<@`` need
+            no entry, nor do ``=``, ``&&``, ``@@``, ``%`` and ``-|-``, which are symmetric.
+        check: raises an error if a new index cannot have this column type or these WITH options.
     """
 
     name: str
@@ -62,3 +84,6 @@ class OperatorClass:
     is_default: bool = False
     terms: Callable[[Any], Iterable[Hashable]] | None = None
     searches: Mapping[str, Callable[..., Search]] = field(default_factory=dict)
+    settings: Mapping[str, DeclaredSetting] = field(default_factory=dict)
+    commutators: Mapping[str, str] = field(default_factory=dict)
+    check: Callable[[SqlType, Mapping[str, str]], None] | None = None

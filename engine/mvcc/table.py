@@ -18,7 +18,7 @@ them.
 import hashlib
 import weakref
 from collections.abc import Callable, Iterable, Mapping
-from itertools import compress, islice, pairwise, repeat
+from itertools import compress, islice, repeat
 from operator import is_not, itemgetter, not_
 from sys import getsizeof
 from typing import Any, Final
@@ -30,7 +30,7 @@ from exdbsql.engine.mvcc.disposal import Disposal, Footprint
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.index import Index, Moves, PrimaryIndex
 from exdbsql.engine.mvcc.journal import Journal, Journals
-from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, ROW_BYTES, row_size_function
+from exdbsql.engine.mvcc.memory import ROW_BYTES, row_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
@@ -241,7 +241,8 @@ class TableStore:
         if count and not size:
             sample = list(islice(self.rows.values(), _SAMPLED_ROWS))
             size = sum(ROW_BYTES + sum(map(getsizeof, row)) for row in sample) * count // len(sample)
-        return dict.fromkeys(self.disposals(), count * KEY_ENTRY_BYTES) | {self._disposal: size}
+        indexes = filter(None, (self.primary, *self.indexes.values()))
+        return {index.disposal: index.size() for index in indexes} | {self._disposal: size}
 
     def new_journal(self) -> Journal:
         """Record the changes of all later commits, for as long as the result is referenced."""
@@ -451,22 +452,8 @@ class TableStore:
         """Raise InternalError if an index disagrees with the rows."""
         if self.size != self._size(self.rows.values()):
             raise InternalError(f"the size of table {self.name} differs from the rows")
-        for index in self.indexes.values():
-            expected: dict[Any, set[Key]] = {}
-            for key, row in self.rows.items():
-                value = index.value_of(row)
-                if index.holds(value):
-                    expected.setdefault(value, set()).add(key)
-            if {value: set(index.keys(value)) for value in index.buckets} != expected:
-                raise InternalError(f"index {index.name} of table {self.name} differs from the rows")
-            self._check_order(index, set(filter(index.is_ordered, expected)))
-        if self.primary is not None:
-            self._check_order(self.primary, set(self.rows))
-
-    def _check_order(self, index: Index, values: set[Any]) -> None:
-        found = list(index.sorted_part)
-        if set(found) != values or not all(a < b for a, b in pairwise(found)):
-            raise InternalError(f"the order of index {index.name} of table {self.name} is broken")
+        for index in filter(None, (*self.indexes.values(), self.primary)):
+            index.check()
 
 
 def footprint_of(stores: Iterable[TableStore]) -> Footprint:

@@ -61,7 +61,8 @@ class DatabaseStatistics:
     def indexes(self, name: str) -> list[IndexDef]:
         """A table's indexes, including unique constraints and excluding the primary key."""
         dictionary = self.database.dictionary
-        found = [index for index in dictionary.indexes_of(name) if index.is_plain]
+        inverted = {index.name for index in self.database.tables[name].indexes.values() if index.is_inverted}
+        found = [index for index in dictionary.indexes_of(name) if index.is_plain and index.name not in inverted]
         for key in dictionary.tables[name].uniques:
             columns = tuple(IndexColumn(c) for c in key.columns)
             found.append(IndexDef(key.name, name, columns, unique=not key.deferrable))
@@ -73,7 +74,7 @@ class DatabaseStatistics:
         found = []
         for definition in dictionary.indexes_of(name):
             index = store.indexes.get(definition.name)
-            if isinstance(index, ComputedIndex):
+            if isinstance(index, ComputedIndex) and not index.is_inverted:
                 if index.bound is None:
                     index.bound = bound_index(dictionary.tables[name], definition, dictionary)
                 found.append((definition, index.bound))

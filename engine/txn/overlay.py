@@ -121,6 +121,10 @@ class Overlay:
         own.position = position
         return entries
 
+    def entries(self, index: Index) -> Any:
+        """Return the entries of own rows in an index, which need not be ordered."""
+        return self._entries(index, False)
+
     def own_keys(self, index: Index, value: Any, limit: int | None = None) -> list[Key]:
         """Return the first `limit` keys of own rows with this value in `index`."""
         if index.is_primary:

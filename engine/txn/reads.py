@@ -28,6 +28,7 @@ from exdbsql.engine.txn.index_scan import (
     scan,
     scan_mixed,
 )
+from exdbsql.engine.txn.inverted_scan import Branch, candidates
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.short_scan import SHORT_RANGE, read_short
 from exdbsql.schema.errors import ProgrammingError
@@ -239,6 +240,14 @@ class Reads:
                 if own is not None:
                     found.append((key, own))
         return found
+
+    def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> list[Any] | None:
+        """Rows, or items, that include all matches in inverted indexes. None if there may be more than `most`."""
+        keys = candidates(branches, self.snapshot, self.by_table.get(store), most)
+        if keys is None:
+            return None
+        rows = Reads.get_each(self, store, keys)
+        return [item for item in zip(keys, rows, strict=True) if item[1]] if with_keys else list(filter(None, rows))
 
     def range(
         self,

@@ -18,6 +18,7 @@ from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.builds.table_build import Conversion
 from exdbsql.engine.mvcc.computed_index import make_index
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.inverted_index import make_inverted_index, with_companions
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import index_value_text
@@ -53,14 +54,18 @@ def build_index(
         IntegrityError: it is unique and rows share a value.
         DataError: its expression fails for a row.
     """
-    index = make_index(store, definition, dictionary)
+    index = _empty_index(store, definition, dictionary)
     recipe = _index_recipe(store.definition, definition, dictionary)
     (builder or Builder()).fill_index(index, recipe, partial(_duplicate, index), may_fail=may_fail)
     if index.is_computed and active_overrides() is not None:
         with overriding(None):  # the overrides decide whether the index exists; queries need its current values
-            index = make_index(store, definition, dictionary)
+            index = _empty_index(store, definition, dictionary)
             Builder().fill_index(index, recipe, None, may_fail=False)
     return index
+
+
+def _empty_index(store: TableStore, definition: IndexDef, dictionary: Dictionary) -> Index:
+    return make_inverted_index(store, definition, dictionary) or make_index(store, definition, dictionary)
 
 
 def _index_recipe(table: Table, definition: IndexDef, dictionary: Dictionary) -> object:
@@ -128,7 +133,7 @@ def succeeding(
         store.touched = old.touched
         store.distributed = old.distributed
         store.reserved = old.reserved
-    wanted = [*unique_definitions(definition), *dictionary.indexes_of(definition.name)]
+    wanted = [*unique_definitions(definition), *with_companions(definition, dictionary)]
     store.adopt_indexes(
         {index.name: build_index(store, index, dictionary, may_fail=may_fail, builder=builder) for index in wanted}
     )

@@ -18,6 +18,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.inverted_scan import Branch
 from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads
 from exdbsql.engine.txn.reads import primary_of
 from exdbsql.engine.txn.transaction import Transaction
@@ -205,6 +206,11 @@ class SerializableTransaction(Transaction):
         items = super().seek_items(index, value)
         reads.keys.update([key for key, _ in items])
         return items
+
+    def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> list[Any] | None:
+        """Like `Reads.search`. The whole table counts as read, because other nodes have other terms."""
+        self._reads_of(store).read_all()
+        return super().search(store, branches, most, with_keys)
 
     def range(
         self,

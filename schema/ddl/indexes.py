@@ -1,19 +1,23 @@
-"""Parses CREATE INDEX: key columns and expressions, sort order, INCLUDE, NULLS NOT DISTINCT and WHERE.
+"""Parses CREATE INDEX: the method, key columns and expressions, operator classes, sort order, options and WHERE.
 
-Every index is an ordered index. The index method, storage options and most operator classes are not stored.
+The engine checks the method and the classes (:mod:`exdbsql.engine.mvcc.index_methods`).
 """
 
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_table_name
-from exdbsql.schema.ddl.storage import accept_parameters, accept_tablespace, read_collation, read_qualified_name
+from exdbsql.schema.ddl.storage import accept_tablespace, read_collation, read_parameters, read_qualified_name
 from exdbsql.schema.model.ddl_statements import CreateIndex
 from exdbsql.schema.model.expressions import check_expression
-from exdbsql.schema.model.table import PATTERN_CLASSES, IndexColumn, IndexDef
+from exdbsql.schema.model.printer import options_sql
+from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexColumn, IndexDef
 from exdbsql.schema.model.table_rules import require_key_column
 from exdbsql.schema.types.token_reader import TokenReader
 
 
+@overridable
 def read_create_index(reader: TokenReader) -> CreateIndex:
     """What follows CREATE, from [UNIQUE] INDEX on."""
     unique = reader.accept("unique")
@@ -23,18 +27,16 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     name = "" if reader.next_is("on") and not if_not_exists else reader.name("an index name")
     reader.expect("on")
     table = read_table_name(reader)
-    if reader.accept("using") and not reader.accept_one_of("btree", "hash"):
-        _read_other_method(reader, unique=unique)
+    method = _read_method(reader, unique=unique) if reader.accept("using") else "btree"
     columns = _read_columns(reader, table)
     include = tuple(name for name, _ in read_column_names(reader)) if reader.accept("include") else ()
     nulls_equal = reader.accept("nulls", "not", "distinct")
     reader.accept("nulls", "distinct")
-    accept_parameters(reader)
+    options = read_parameters(reader, any_name=method not in BUILT_IN_METHODS) if reader.accept("with") else {}
     accept_tablespace(reader)
     condition = _read_condition(reader, table)
-    return CreateIndex(
-        IndexDef(name, table, columns, unique, condition, include, nulls_equal), if_not_exists, concurrently
-    )
+    index = IndexDef(name, table, columns, unique, condition, include, nulls_equal, method, tuple(options.items()))
+    return CreateIndex(index.as_btree() if method == "btree" else index, if_not_exists, concurrently)
 
 
 def _read_columns(reader: TokenReader, table: str) -> tuple[IndexColumn, ...]:
@@ -58,9 +60,9 @@ def _read_column(reader: TokenReader, table: str, before: list[IndexColumn]) -> 
             # Whether the column exists is for the dictionary to say; that it comes once is seen here.
             require_key_column(name, (name,), [column.name for column in before])
     read_collation(reader)
-    operator_class = _read_operator_class(reader)
+    operator_class, class_sql = _read_operator_class(reader)
     descending, nulls_swapped = _read_direction(reader)
-    return IndexColumn(name, descending, expression, nulls_swapped, operator_class)
+    return IndexColumn(name, descending, expression, nulls_swapped, operator_class, class_sql)
 
 
 def _read_expression(reader: TokenReader, table: str, token: Token) -> str:
@@ -87,27 +89,25 @@ def _read_direction(reader: TokenReader) -> tuple[bool, bool]:
     return descending, False
 
 
-def _read_other_method(reader: TokenReader, *, unique: bool) -> None:
-    token = reader.take()
-    method = f'index method "{token.value}"'
-    if token.value not in ("btree", "hash", "gin", "gist", "spgist", "brin"):
-        raise reader.not_supported(
-            method, at=token, hint="Omit USING. Every index supports equality and range conditions."
-        )
-    if unique and token.value != "btree":
-        raise reader.not_supported(f"a unique index with {method}", at=token)
+def _read_method(reader: TokenReader, *, unique: bool) -> str:
+    token = reader.peek()
+    method = reader.name("an index method")
+    if unique and method not in ("btree", "hash"):
+        raise reader.not_supported(f'a unique index with index method "{method}"', at=token)
+    return "btree" if unique else method
 
 
-def _read_operator_class(reader: TokenReader) -> str | None:
+def _read_operator_class(reader: TokenReader) -> tuple[str | None, str]:
+    """The name of the class, and its DDL with the parameters."""
     token = reader.peek()
     if token is None or token.is_symbol(",", ")") or token.is_word("asc", "desc", "nulls"):
-        return None
+        return None, ""
     name = read_qualified_name(reader, "an operator class")
     if not name.endswith("_ops"):
         raise reader.not_supported(f'operator class "{name}"', at=token)
-    if reader.next_is_symbol("("):
-        reader.inside_parentheses()
-    return name if name in PATTERN_CLASSES else None
+    if not reader.next_is_symbol("("):
+        return name, quote_name(name)
+    return name, f"{quote_name(name)} {options_sql(read_parameters(reader, any_name=True).items())}"
 
 
 def _read_condition(reader: TokenReader, table: str) -> str | None:

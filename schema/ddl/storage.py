@@ -18,32 +18,32 @@ _PARAMETERS: Final = (
 )  # fmt: skip
 
 
-def read_parameters(reader: TokenReader) -> dict[str, str]:
-    """Consume ``(name [= value], ...)``. An unknown name raises ProgrammingError 22023."""
+def read_parameters(reader: TokenReader, *, any_name: bool = False) -> dict[str, str]:
+    """Consume ``(name [= value], ...)``. Without `any_name`, an unknown name raises ProgrammingError 22023."""
     reader.expect_symbol("(")
-    found = [_read_parameter(reader)]
+    found = [_read_parameter(reader, any_name)]
     while reader.accept_symbol(","):
-        found.append(_read_parameter(reader))
+        found.append(_read_parameter(reader, any_name))
     reader.expect_symbol(")")
     return dict(found)
 
 
-def _read_parameter(reader: TokenReader) -> tuple[str, str]:
+def _read_parameter(reader: TokenReader, any_name: bool) -> tuple[str, str]:
     token = reader.peek()
     name = reader.name("a storage parameter")
     if name == "toast" and reader.accept_symbol("."):
         name = reader.name("a storage parameter")
     value = "true"
     if reader.accept_symbol("="):
-        reader.accept_symbol("-")
+        sign = "-" if reader.accept_symbol("-") else ""
         if (following := reader.peek()) is None or following.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
             raise reader.syntax_error(expected="a value")
-        value = reader.take().value.lower()
+        value = sign + reader.take().value.lower()
     if name == "check_option":
         raise reader.not_supported("WITH CHECK OPTION", at=token)
     if name == "oids" and value not in ("false", "off", "0"):
         raise reader.not_supported("WITH OIDS", at=token)
-    if name not in _PARAMETERS and not name.startswith(("autovacuum_", "vacuum_")):
+    if not (any_name or name in _PARAMETERS or name.startswith(("autovacuum_", "vacuum_"))):
         with reader.at(token):
             code, hint = sqlstate.INVALID_PARAMETER_VALUE, did_you_mean(name, _PARAMETERS)
             raise ProgrammingError(f'unrecognized parameter "{name}"', sqlstate=code, hint=hint)

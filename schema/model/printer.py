@@ -98,11 +98,21 @@ def create_index_sql(index: IndexDef) -> str:
 def index_columns_sql(index: IndexDef) -> str:
     """``(columns)``, and what else CREATE INDEX says behind the table."""
     text = f"({', '.join(map(_index_column_sql, index.columns))})"
+    if index.method != "btree":
+        text = f"USING {quote_name(index.method)} {text}"
     if index.include:
         text += f" INCLUDE ({quote_names(index.include)})"
     if index.nulls_not_distinct:
         text += " NULLS NOT DISTINCT"
+    if index.options:
+        text += f" WITH {options_sql(index.options)}"
     return text if index.where is None else f"{text} WHERE {index.where}"
+
+
+def options_sql(options: Iterable[tuple[str, str]]) -> str:
+    """``(name='value', ...)``, the options of an index or the parameters of an operator class."""
+    written = (f"{quote_name(name)}={value if value == 'off' else quote_text(value)}" for name, value in options)
+    return f"({', '.join(written)})"
 
 
 def create_view_sql(view: View) -> str:
@@ -186,6 +196,7 @@ def _index_column_sql(column: IndexColumn) -> str:
     else:
         part = column.expression if called_function(column.expression) else f"({column.expression})"
     nulls = "" if not column.nulls_swapped else " NULLS LAST" if column.descending else " NULLS FIRST"
+    part += f" {column.class_sql}" if column.class_sql else ""
     return part + (" DESC" if column.descending else "") + nulls
 
 

@@ -5,7 +5,7 @@ index may be empty. The dictionary then chooses a name as PostgreSQL does.
 """
 
 from collections.abc import Sequence as Names
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final
 
@@ -138,7 +138,8 @@ class IndexColumn:
     Attributes:
         name: a column, or "" where the part is the value of `expression`.
         nulls_swapped: NULLs sort at the opposite end from the default.
-        operator_class: one of `PATTERN_CLASSES`, which only the catalogs show, or None.
+        operator_class: the declared name, or None. A btree index keeps only the `PATTERN_CLASSES`, for the catalogs.
+        class_sql: the class and its parameters as DDL; "" in a btree index.
     """
 
     name: str
@@ -146,10 +147,15 @@ class IndexColumn:
     expression: str | None = None
     nulls_swapped: bool = False
     operator_class: str | None = field(default=None, compare=False)
+    class_sql: str = ""
 
 
 PATTERN_CLASSES: Final = ("text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops")
 """The operator classes with which PostgreSQL orders an index by code point."""
+
+ORDERED_METHODS: Final = ("btree", "hash", "brin")
+BUILT_IN_METHODS: Final = (*ORDERED_METHODS, "gin", "gist", "spgist")
+"""An index of any other method has no entries."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,6 +166,7 @@ class IndexDef:
         where: text of the condition of the rows that a partial index holds, or None.
         include: columns after INCLUDE: not part of the key; rows are in memory, so they change nothing.
         nulls_not_distinct: a unique index treats NULLs as equal.
+        options: the names and values after WITH. A btree index keeps none.
     """
 
     name: str
@@ -169,6 +176,18 @@ class IndexDef:
     where: str | None = None
     include: tuple[str, ...] = ()
     nulls_not_distinct: bool = False
+    method: str = "btree"
+    options: tuple[tuple[str, str], ...] = ()
+
+    def as_btree(self) -> "IndexDef":
+        """The same index without its method, operator classes and options."""
+        columns = tuple(
+            replace(
+                one, class_sql="", operator_class=one.operator_class if one.operator_class in PATTERN_CLASSES else None
+            )
+            for one in self.columns
+        )
+        return replace(self, columns=columns, method="btree", options=())
 
     @property
     def is_plain(self) -> bool:

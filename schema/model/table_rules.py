@@ -10,12 +10,13 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, combined_name, did_you_mean
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, sibling_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.stored_calls import trees
-from exdbsql.schema.model.table import Check, ForeignKey, IndexColumn, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table import ORDERED_METHODS, Check, ForeignKey, IndexColumn, IndexDef, Table, UniqueKey
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.types.sql_types import JSON, SqlType
 
@@ -83,12 +84,17 @@ def complete_table(table: Table, taken: Container[str]) -> Table:
     return _name_constraints(replace(table, columns=columns), taken)
 
 
+@overridable
 def complete_index(index: IndexDef, table: Table, taken: Container[str]) -> IndexDef:
     """`index` with the rules checked and a name."""
     types = {column.name: column.type for column in table.columns}
     if not index.columns:
         _check_key((), types)
-    _check_key(tuple(column.name for column in index.columns if column.expression is None), types, may_be_empty=True)
+    names = tuple(column.name for column in index.columns if column.expression is None)
+    for position, name in enumerate(names):
+        require_key_column(name, types, names[:position])
+        if index.method in ORDERED_METHODS:
+            require_order(name, types[name])
     for name in index.include:
         if name not in types:
             message = f'column "{name}" does not exist'
@@ -128,8 +134,8 @@ def default_check_name(table: str, expression: str, taken: Container[str] = ()) 
     return combined_name(table, columns if len(columns) == 1 else (), "check", taken)
 
 
-def _check_key(columns: tuple[str, ...], known: Mapping[str, SqlType], *, may_be_empty: bool = False) -> None:
-    if not columns and not may_be_empty:
+def _check_key(columns: tuple[str, ...], known: Mapping[str, SqlType]) -> None:
+    if not columns:
         raise ProgrammingError("a key needs at least one column", sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
     for position, name in enumerate(columns):
         require_key_column(name, known, columns[:position])

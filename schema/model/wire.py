@@ -94,23 +94,40 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
 
 
 def index_to_wire(index: IndexDef) -> list[Any]:
-    """name, table, columns with directions, expressions and ends of NULLs, unique, condition, INCLUDE, NULLS NOT DISTINCT."""
+    """name, table, columns with directions, expressions and ends of NULLs, unique, condition, INCLUDE, NULLS NOT DISTINCT.
+
+    The method and the options follow unless it is a btree index.
+    """
     columns = [
-        [c.name, c.descending, c.expression, c.nulls_swapped, *filter(None, [c.operator_class])] for c in index.columns
+        [c.name, c.descending, c.expression, c.nulls_swapped, *filter(None, [c.operator_class, c.class_sql])]
+        for c in index.columns
     ]
-    rest = [list(index.include), index.nulls_not_distinct]
+    rest: list[Any] = [list(index.include), index.nulls_not_distinct]
+    if index.method != "btree":
+        rest += [index.method, list(map(list, index.options))]
     return [index.name, index.table, columns, index.unique, index.where, *rest]
 
 
 def index_from_wire(packed: Any) -> IndexDef:
     """The index that `index_to_wire` gave."""
-    name, table, columns, unique, where, include, nulls_not_distinct = packed
+    name, table, columns, unique, where, include, nulls_equal, *rest = packed
+    method, options = rest or ("btree", ())
     parts = tuple(
         IndexColumn(_text(column), bool(descending), _or_none(text), bool(swapped), *map(_text, classes))
         for column, descending, text, swapped, *classes in columns
     )
-    included = tuple(map(_text, include))
-    return IndexDef(_text(name), _text(table), parts, bool(unique), _or_none(where), included, bool(nulls_not_distinct))
+    included, given = tuple(map(_text, include)), tuple((_text(key), _text(value)) for key, value in options)
+    return IndexDef(
+        _text(name),
+        _text(table),
+        parts,
+        bool(unique),
+        _or_none(where),
+        included,
+        bool(nulls_equal),
+        _text(method),
+        given,
+    )
 
 
 def sequence_to_wire(made: Sequence) -> list[Any]:

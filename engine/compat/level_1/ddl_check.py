@@ -2,12 +2,14 @@
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.ddl import alter, constraints, parser
+from exdbsql.schema.ddl import alter, constraints, indexes, parser
+from exdbsql.schema.model import table_rules
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, SetType
 from exdbsql.schema.model.ddl_statements import (
@@ -19,6 +21,7 @@ from exdbsql.schema.model.ddl_statements import (
     CreateView,
     DdlStatement,
 )
+from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexDef
 from exdbsql.schema.types import type_names
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.registry import TYPES
@@ -108,6 +111,20 @@ def _using_expressions(text: str, tokens: list[Token]) -> Iterator[str]:
             start = None
     if start is not None:
         yield text[start:]
+
+
+@LEVEL_1.replaces(indexes.read_create_index)
+def _read_create_index(current: AnyFunction, reader: TokenReader) -> CreateIndex:
+    statement: CreateIndex = current(reader)
+    if statement.index.method not in BUILT_IN_METHODS:
+        LEVEL_1.refuse(f"the index method {statement.index.method}")
+    return replace(statement, index=statement.index.as_btree())
+
+
+@LEVEL_1.replaces(table_rules.complete_index)
+def _complete_index(current: AnyFunction, index: IndexDef, *others: Any) -> Any:
+    """A session parses its statement before it knows the level."""
+    return current(index.as_btree(), *others)
 
 
 @LEVEL_1.replaces(constraints.continues_expression)

@@ -14,7 +14,7 @@ from exdbsql.engine.query.definitions.expression_checks import (
     default_is_clock_alone,
     default_is_volatile,
 )
-from exdbsql.engine.query.definitions.index_functions import index_function
+from exdbsql.engine.query.definitions.index_functions import index_function, part_types
 from exdbsql.engine.query.definitions.routine_resolution import BindStatement, called_routines, result_type
 from exdbsql.engine.query.definitions.row_functions import (
     accepted_function,
@@ -32,6 +32,7 @@ COMPILER: Final = DefinitionCompiler(
     default_function=default_function,
     change_function=change_function,
     index_function=index_function,
+    part_types=part_types,
     check_is_volatile=check_is_volatile,
     change_is_volatile=change_is_volatile,
     default_is_volatile=default_is_volatile,

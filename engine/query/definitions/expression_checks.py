@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from exdbsql.engine.mvcc.index_methods import column_classes
 from exdbsql.engine.query.binder.definitions import (
     IMMUTABLE_PLACES,
     bound_check,
@@ -18,7 +19,12 @@ from exdbsql.engine.query.binder.definitions import (
     new_expression,
     stored_expression,
 )
-from exdbsql.engine.query.definitions.index_functions import bound_condition, bound_expression, index_function
+from exdbsql.engine.query.definitions.index_functions import (
+    bound_condition,
+    bound_expression,
+    index_function,
+    part_types,
+)
 from exdbsql.engine.query.definitions.index_routines import check_routines_kept
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
@@ -56,7 +62,8 @@ def check_definitions(before: Dictionary, made: Dictionary) -> None:
             _check_table(table, old if keeps_columns else None, made)
             indexes.update(() if keeps_columns else (index.name for index in made.indexes_of(name)))
     for index in (made.indexes[name] for name in sorted(indexes)):
-        if not index.is_plain and index.table in made.tables:  # Temporary tables borrow indexes without their tables.
+        # Temporary tables borrow indexes without their tables.
+        if (not index.is_plain or index.method != "btree") and index.table in made.tables:
             _check_index(index, made)
 
 
@@ -126,6 +133,7 @@ def _check_index(index: IndexDef, dictionary: Dictionary) -> None:
         with _placed(index.where):
             value = bound_condition(table, index.where, dictionary, _ROW)
         _require_immutable(value, index.where, "an index predicate")
+    column_classes(index, part_types(table, index, dictionary))
     index_function(table, index, dictionary)
 
 

@@ -23,8 +23,8 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
-from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.model.table import ORDERED_METHODS, IndexColumn, IndexDef, Table
+from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.values.date_style import ISO_ONLY
 
 
@@ -32,7 +32,7 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
     """Compile the function of an index.
 
     Raises:
-        ProgrammingError: what binding finds (42883, 42703, 42804); 42704, values of an expression have no order.
+        ProgrammingError: what binding finds (42883, 42703, 42804).
     """
     module = Module(Definitions(dictionary, {}))
     frame = Frame(module, module.root.lines, {1: "row"})
@@ -47,6 +47,20 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
     if _depends_on_settings(table, definition, dictionary):
         value_of = partial(ISO_ONLY.run, value_of)
     return IndexFunction(value_of, tuple(part for _, part in made))
+
+
+def part_types(table: Table, definition: IndexDef, dictionary: Dictionary) -> list[SqlType]:
+    """The type of each part of the key. In an ordered index, an expression without an order raises 42704."""
+    types = []
+    for column in definition.columns:
+        if column.expression is None:
+            types.append(table.column(column.name).type)
+            continue
+        types.append(kind := bound_expression(table, column.expression, dictionary, 1).known_type)
+        if not kind.has_order and definition.method in ORDERED_METHODS:
+            message = f"the expression {column.expression} cannot be part of a key: the type {kind} has no order"
+            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
+    return types
 
 
 def _depends_on_settings(table: Table, definition: IndexDef, dictionary: Dictionary) -> bool:
@@ -86,9 +100,6 @@ def bound_expression(table: Table, text: str, dictionary: Dictionary, rel: int) 
     context, node, expr = stored_expression(text, dictionary, table, rel, "an index expression", nullable=False)
     if expr.type is None:
         expr = operators.resolved(context, node, expr, TEXT)
-    if not expr.known_type.has_order:
-        message = f"the expression {text} cannot be part of a key: the type {expr.type} has no order"
-        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
     return expr
 
 

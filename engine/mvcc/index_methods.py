@@ -1,0 +1,87 @@
+"""Finds the operator class of an index column, among the built-in classes and those of :mod:`exdbsql.extensions`.
+
+A built-in type that has an order needs no class: every method in `BUILT_IN_METHODS` accepts it under any class name.
+"""
+
+from collections.abc import Iterator, Sequence
+
+from exdbsql.engine.mvcc.built_in_classes import CLASSES
+from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.manifests import Manifest, manifests
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef
+from exdbsql.schema.types.sql_types import SqlType
+
+
+def classes_of(manifest: Manifest) -> Sequence[OperatorClass]:
+    """Return the operator classes of a folder."""
+    return manifest.load("indexing", "OPERATOR_CLASSES") or ()
+
+
+def all_classes() -> Iterator[OperatorClass]:
+    """Iterate over the classes of all folders, which it loads, and the built-in ones."""
+    yield from CLASSES
+    for manifest in manifests():
+        yield from classes_of(manifest)
+
+
+def _is_from(manifest: Manifest, kind: SqlType) -> bool:
+    return kind.name in manifest.types and kind.definition is not None
+
+
+def find_class(method: str, declared: str | None, kind: SqlType) -> OperatorClass | None:
+    """Return the declared class, or the type's default, if it accepts the type."""
+    names = {kind.name, "anyarray" if kind.is_array else "text" if kind.name == "character varying" else ""}
+    found = [one for one in CLASSES if one.type in names]
+    for manifest in manifests():
+        if _is_from(manifest, kind):
+            found += [one for one in classes_of(manifest) if one.type in (kind.name, "anyrange")]
+        elif declared in manifest.operator_classes:
+            found += [one for one in classes_of(manifest) if one.type in names]
+    usable = (one for one in found if one.method == method)
+    return next((one for one in usable if (one.is_default if declared is None else one.name == declared)), None)
+
+
+def column_classes(index: IndexDef, types: Sequence[SqlType]) -> list[OperatorClass | None]:
+    """Return the class of each key part, given their types. None stands for a part that is only compared.
+
+    Raises:
+        ProgrammingError: 42704, no such method or class; 42804, a class is for another type; 22023, a wrong option.
+        NotSupportedError: the method takes one column.
+    """
+    method = index.method
+    if method not in BUILT_IN_METHODS:
+        if not any(one.method == method for one in all_classes()):
+            raise ProgrammingError(f'access method "{method}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+        if len(types) > 1 or index.include:
+            feature = "included columns" if index.include else "multicolumn indexes"
+            raise NotSupportedError(f'access method "{method}" does not support {feature}')
+    classes: list[OperatorClass | None] = []
+    for column, kind in zip(index.columns, types, strict=True):
+        found = find_class(method, column.operator_class, kind)
+        if found is None and not _needs_no_class(method, kind):
+            raise _missing_class(method, column.operator_class, kind)
+        if found is not None and found.check is not None:
+            found.check(kind, dict(index.options))
+        classes.append(found)
+    return classes
+
+
+def _needs_no_class(method: str, kind: SqlType) -> bool:
+    is_built_in = not any(_is_from(manifest, kind) for manifest in manifests())
+    return kind.has_order and (method in ORDERED_METHODS or (is_built_in and method in BUILT_IN_METHODS))
+
+
+def _missing_class(method: str, declared: str | None, kind: SqlType) -> ProgrammingError:
+    if declared is None:
+        return ProgrammingError(
+            f'data type {kind.name} has no default operator class for access method "{method}"',
+            sqlstate=sqlstate.UNDEFINED_OBJECT,
+            hint="You must specify an operator class for the index.",
+        )
+    if any((one.method, one.name) == (method, declared) for one in all_classes()):
+        message = f'operator class "{declared}" does not accept data type {kind.name}'
+        return ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
+    message = f'operator class "{declared}" does not exist for access method "{method}"'
+    return ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)

@@ -1,0 +1,219 @@
+"""Inverted indexes, which find the rows whose values have certain terms.
+
+The entries describe the newest committed rows. For older snapshots, `gone` has the keys whose entries changed, grouped
+by ascending versions. A reader takes keys from the entries first and from `gone` second. It then tests its predicate on
+the row that its snapshot sees.
+"""
+
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+from itertools import chain, compress, takewhile
+from operator import is_not
+from typing import TYPE_CHECKING, Any, ClassVar, Final
+
+from exdbsql.engine.mvcc.built_in_classes import CLASSES
+from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
+from exdbsql.engine.mvcc.definition_compiler import compiler
+from exdbsql.engine.mvcc.disposal import Disposal
+from exdbsql.engine.mvcc.index import OUTSIDE, Gone, Index, Moves
+from exdbsql.engine.mvcc.index_methods import column_classes, find_class
+from exdbsql.engine.mvcc.keys import canonical
+from exdbsql.engine.mvcc.operator_classes import OperatorClass, Term
+from exdbsql.engine.mvcc.postings import Postings
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.errors import InternalError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef, Table
+from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.types.sql_types import SqlType
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.table import TableStore
+
+COMPANION: Final = "\0"
+"""Ends the name of the inverted index that accompanies a btree index."""
+
+
+def _no_terms(_: Any) -> Iterable[Hashable]:
+    return ()
+
+
+_EQUALITY: Final = OperatorClass(
+    "", "", "", terms=lambda value: (value,), searches={"=": lambda value: Term(canonical(value))}
+)
+_NOTHING: Final = OperatorClass("", "", "")
+
+
+def note_changed(gone: Gone, keys: Iterable[Key], version: int) -> None:
+    """Record in the `gone` of an inverted index that the entries of these keys change."""
+    gone.setdefault(max(version, next(reversed(gone), version)), {}).update(dict.fromkeys(keys, version))
+
+
+class InvertedIndex(ComputedIndex):
+    """An inverted index with expressions or a condition.
+
+    Attributes:
+        classes: the operator class of each key part.
+        postings: the entries.
+    """
+
+    __slots__ = ("_read", "classes", "postings")
+
+    is_inverted: ClassVar[bool] = True
+
+    def __init__(
+        self,
+        store: "TableStore",
+        definition: IndexDef,
+        compile: Callable[[], IndexFunction],
+        classes: Sequence[OperatorClass],
+    ) -> None:
+        self.classes = classes
+        self._read = _read_positions(store.definition, definition)
+        super().__init__(store, definition, compile)
+        if self.is_computed:
+            self.value_of, self.verify = _sharing_last_result(self.value_of, self.verify)
+
+    def new_entries(self, *, is_ordered: bool) -> Any:
+        """Return empty postings."""
+        return Postings([(one.terms or _no_terms, one is not _EQUALITY and one not in CLASSES) for one in self.classes])
+
+    def adopt(self, entries: Any, disposal: Disposal | None = None) -> None:
+        """Replace the postings. The parts of an ordered index stay empty."""
+        super().adopt(Index.new_entries(self, is_ordered=True), disposal or Disposal(entries))
+        self.postings: Postings = entries
+
+    def _split(self) -> int:
+        return self.width - 1
+
+    def size(self) -> int:
+        """Estimate the bytes of the entries."""
+        return self.postings.size()
+
+    def changed_keys(self, snapshot: int) -> Iterator[Key]:
+        """Iterate over keys that include all whose entries were changed or removed after an open snapshot."""
+        gone = self.former_values()
+        for version in list(takewhile(snapshot.__lt__, chain.from_iterable(map(reversed, (gone,))))):  # atomic
+            yield from list(gone[version])
+
+    def note_gone(self, value: Any, key: Key, version: int) -> None:
+        """Keep for older snapshots that `key` had another entry until `version`."""
+        note_changed(self.former_values(), (key,), version)
+
+    def _differ(self, before: Row, after: Row) -> bool:
+        return any(map(is_not, map(before.__getitem__, self._read), map(after.__getitem__, self._read)))
+
+    def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
+        """Like `Index.replace`."""
+        if before is not None and after is not None and not self._differ(before, after):
+            return
+        new = OUTSIDE if after is None else self.value_of(after)
+        old = OUTSIDE if before is None else self.value_of(before)
+        if old is not OUTSIDE:
+            self.note_gone(old, key, version)
+            if new is OUTSIDE:
+                self.postings.remove(old, key)
+            else:
+                self.postings.change(old, new, key)
+        elif new is not OUTSIDE:
+            self.postings.add(new, key)
+
+    def find_moves(self, keys: list[Key], former: list[Row], rows: list[Row], moves: Moves) -> None:
+        """Append to `moves` those updated rows whose value may change."""
+        changed = list(map(self._differ, former, rows))
+        for found, batch in zip(moves, (keys, former, rows), strict=True):
+            found.extend(compress(batch, changed))
+
+    def move_many(self, moves: Moves, version: int) -> None:
+        """Apply the result of `find_moves`."""
+        keys, former, rows = moves
+        self.remove_many(keys, former, version)
+        self.postings.add_many(self.pairs(keys, rows))
+
+    def add_many(self, rows: Any) -> None:
+        """Add rows with new keys."""
+        self.postings.add_many(self.pairs(rows, rows.values()))
+
+    def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
+        """Remove existing rows."""
+        if keys:
+            note_changed(self.former_values(), keys, version)
+            self.postings.remove_many(self.pairs(keys, former))
+
+    def check(self) -> None:
+        """Raise InternalError if the entries disagree with the rows."""
+        rows, expected = self.store.rows, self.new_entries(is_ordered=True)
+        expected.add_many(self.pairs(rows, rows.values()))
+        if self.postings.contents() != expected.contents():
+            raise InternalError(f"index {self.name} of table {self.store.name} differs from the rows")
+
+
+class InvertedColumnIndex(InvertedIndex):
+    """An inverted index of columns. It cannot refuse a row."""
+
+    __slots__ = ()
+
+    is_computed: ClassVar[bool] = False
+
+
+def _sharing_last_result(value_of: Callable[[Row], Any], verify: Callable[[Row], Any]) -> list[Callable[[Row], Any]]:
+    """A written row is verified twice and then indexed. Expressions such as ``to_tsvector`` are too slow for that."""
+    last: list[tuple[Row | None, Any]] = [(None, None)]
+
+    def remembering(function: Callable[[Row], Any], row: Row) -> Any:
+        known, value = last[0]
+        if known is not row and (value := function(row)) is not OUTSIDE:
+            last[0] = row, value
+        return value
+
+    return [partial(remembering, value_of), partial(remembering, verify)]
+
+
+def _read_positions(table: Table, definition: IndexDef) -> Sequence[int]:
+    """Return the columns on which the entry of a row may depend."""
+    texts = [text for text, _ in index_expressions(definition)]
+    names = {*filter(None, definition.column_names), *chain.from_iterable(map(referenced_columns, texts))}
+    may_read_row = any("*" in text or table.name in text for text in texts) or not all(map(table.has_column, names))
+    return range(len(table.columns)) if may_read_row else table.column_positions(sorted(names))
+
+
+def _inverted_class(declared: OperatorClass | None, kind: SqlType) -> OperatorClass | None:
+    if declared is not None and declared.terms is not None:
+        return declared
+    return find_class("gin", None, kind) if kind.is_array or kind.is_json else None
+
+
+def make_inverted_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary) -> InvertedIndex | None:
+    """Return an empty inverted index, or None if the definition needs an ordered one."""
+    if definition.method in ORDERED_METHODS:
+        return None
+    types = compiler().part_types(store.definition, definition, dictionary)
+    is_companion = definition.name.endswith(COMPANION)
+    declared = [None] * len(types) if is_companion else column_classes(definition, types)
+    found = list(map(_inverted_class, declared, types))
+    has_entries = definition.method in BUILT_IN_METHODS
+    if has_entries and not any(found) and all(kind.has_order for kind in types):
+        return None
+    classes = [
+        one or (_EQUALITY if has_entries and kind.has_order else _NOTHING)
+        for one, kind in zip(found, types, strict=True)
+    ]
+    compile = partial(compiler().index_function, store.definition, definition, dictionary)
+    return (InvertedColumnIndex if definition.is_plain else InvertedIndex)(store, definition, compile, classes)
+
+
+def with_companions(table: Table, dictionary: Dictionary) -> list[IndexDef]:
+    """Return the indexes of a table, and an inverted companion for each btree index that may have been declared as GIN.
+
+    Feature level 1 stores every index as a btree index.
+    """
+    found = dictionary.indexes_of(table.name)
+    return found + [
+        replace(index, name=index.name + COMPANION, method="gin")
+        for index in found
+        if index.method == "btree"
+        and not index.unique
+        and any(kind.is_array or kind.is_json for kind in compiler().part_types(table, index, dictionary))
+    ]
