@@ -1,4 +1,4 @@
-"""The operator classes of jsonb and arrays.
+"""The operator classes of built-in types: jsonb and arrays, and those that only EXCLUDE constraints need.
 
 A scalar in a document has one term: the hash of the scalar and of the keys that lead to it. ``jsonb_ops`` also has the
 top-level keys as terms. A hash is valid within one process only, and index entries never leave the process.
@@ -101,4 +101,7 @@ CLASSES: Final = (
             "=": _equal_array,
         },
     ),
+    OperatorClass("inet_ops", "gist", "inet", excludes=("=", "<>", "&&")),
+    OperatorClass("inet_ops", "spgist", "inet", is_default=True, excludes=("=", "<>", "&&")),
+    OperatorClass("text_ops", "spgist", "text", is_default=True, excludes=("=",)),
 )

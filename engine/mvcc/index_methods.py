@@ -4,6 +4,7 @@ A built-in type that has an order needs no class: every method in `BUILT_IN_METH
 """
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from exdbsql.engine.mvcc.built_in_classes import CLASSES
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
@@ -12,6 +13,8 @@ from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef
 from exdbsql.schema.types.sql_types import SqlType
+
+_ALSO_ACCEPTED_AS: Final = {"character varying": "text", "cidr": "inet"}
 
 
 def classes_of(manifest: Manifest) -> Sequence[OperatorClass]:
@@ -32,7 +35,7 @@ def _is_from(manifest: Manifest, kind: SqlType) -> bool:
 
 def find_class(method: str, declared: str | None, kind: SqlType) -> OperatorClass | None:
     """Return the declared class, or the type's default, if it accepts the type."""
-    names = {kind.name, "anyarray" if kind.is_array else "text" if kind.name == "character varying" else ""}
+    names = {kind.name, "anyarray" if kind.is_array else _ALSO_ACCEPTED_AS.get(kind.name)}
     found = [one for one in CLASSES if one.type in names]
     for manifest in manifests():
         if _is_from(manifest, kind):
@@ -61,7 +64,7 @@ def column_classes(index: IndexDef, types: Sequence[SqlType]) -> list[OperatorCl
     for column, kind in zip(index.columns, types, strict=True):
         found = find_class(method, column.operator_class, kind)
         if found is None and not _needs_no_class(method, kind):
-            raise _missing_class(method, column.operator_class, kind)
+            raise missing_class(method, column.operator_class, kind)
         if found is not None and found.check is not None:
             found.check(kind, dict(index.options))
         classes.append(found)
@@ -73,7 +76,8 @@ def _needs_no_class(method: str, kind: SqlType) -> bool:
     return kind.has_order and (method in ORDERED_METHODS or (is_built_in and method in BUILT_IN_METHODS))
 
 
-def _missing_class(method: str, declared: str | None, kind: SqlType) -> ProgrammingError:
+def missing_class(method: str, declared: str | None, kind: SqlType) -> ProgrammingError:
+    """Return the error for a class that `find_class` has not found."""
     if declared is None:
         return ProgrammingError(
             f'data type {kind.name} has no default operator class for access method "{method}"',

@@ -75,6 +75,7 @@ class OperatorClass:
         settings: by operator, the setting whose value its search gets after the operand.
         commutators: maps OP to the operator of `searches` that serves ``operand OP indexed``. ``@>`` and ``<@`` need
             no entry, nor do ``=``, ``&&``, ``@@``, ``%`` and ``-|-``, which are symmetric.
+        excludes: the operators that an EXCLUDE constraint may use.
         check: raises an error if a new index cannot have this column type or these WITH options.
     """
 
@@ -86,4 +87,5 @@ class OperatorClass:
     searches: Mapping[str, Callable[..., Search]] = field(default_factory=dict)
     settings: Mapping[str, DeclaredSetting] = field(default_factory=dict)
     commutators: Mapping[str, str] = field(default_factory=dict)
+    excludes: tuple[str, ...] = ()
     check: Callable[[SqlType, Mapping[str, str]], None] | None = None

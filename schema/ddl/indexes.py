@@ -27,7 +27,7 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     name = "" if reader.next_is("on") and not if_not_exists else reader.name("an index name")
     reader.expect("on")
     table = read_table_name(reader)
-    method = _read_method(reader, unique=unique) if reader.accept("using") else "btree"
+    method = read_index_method(reader, unique=unique) if reader.accept("using") else "btree"
     columns = _read_columns(reader, table)
     include = tuple(name for name, _ in read_column_names(reader)) if reader.accept("include") else ()
     nulls_equal = reader.accept("nulls", "not", "distinct")
@@ -43,14 +43,15 @@ def _read_columns(reader: TokenReader, table: str) -> tuple[IndexColumn, ...]:
     columns: list[IndexColumn] = []
     reader.expect_symbol("(")
     while True:
-        columns.append(_read_column(reader, table, columns))
+        columns.append(read_index_column(reader, table, columns))
         if not reader.accept_symbol(","):
             break
     reader.expect_symbol(")")
     return tuple(columns)
 
 
-def _read_column(reader: TokenReader, table: str, before: list[IndexColumn]) -> IndexColumn:
+def read_index_column(reader: TokenReader, table: str, before: list[IndexColumn]) -> IndexColumn:
+    """One part of a key, which follows those in `before`."""
     token, following = reader.peek(), reader.peek(1)
     if token is not None and (token.is_symbol("(") or (following is not None and following.is_symbol("(", "."))):
         name, expression = "", _read_expression(reader, table, token)
@@ -89,7 +90,8 @@ def _read_direction(reader: TokenReader) -> tuple[bool, bool]:
     return descending, False
 
 
-def _read_method(reader: TokenReader, *, unique: bool) -> str:
+def read_index_method(reader: TokenReader, *, unique: bool) -> str:
+    """What follows USING. A unique index is always a btree index."""
     token = reader.peek()
     method = reader.name("an index method")
     if unique and method not in ("btree", "hash"):
@@ -100,7 +102,7 @@ def _read_method(reader: TokenReader, *, unique: bool) -> str:
 def _read_operator_class(reader: TokenReader) -> tuple[str | None, str]:
     """The name of the class, and its DDL with the parameters."""
     token = reader.peek()
-    if token is None or token.is_symbol(",", ")") or token.is_word("asc", "desc", "nulls"):
+    if token is None or token.is_symbol(",", ")") or token.is_word("asc", "desc", "nulls", "with"):
         return None, ""
     name = read_qualified_name(reader, "an operator class")
     if not name.endswith("_ops"):

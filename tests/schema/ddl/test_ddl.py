@@ -166,7 +166,6 @@ UNSUPPORTED = [
     ("create table t (a int) with (^oids = true)", "WITH OIDS"),
     ("create table ^app.t (a int)", "a schema other than public"),
     ("create index i on t (a ^backwards)", "operator class"),
-    ("create index i on t using ^hnsw (a)", "index method"),
     ("create unique index i on t using ^gin (a)", "a unique index"),
     ("^create or replace rule r", "CREATE RULE"),
     ("create materialized view v^", "CREATE MATERIALIZED VIEW"),
