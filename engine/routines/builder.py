@@ -327,7 +327,7 @@ def _may_be_inlined(simple: Simple) -> bool:
 
 
 def _has_date(kind: SqlType | None) -> bool:
-    return kind is not None and (kind.element or kind).is_temporal
+    return kind is not None and ((kind.element or kind).subtype or kind.element or kind).is_temporal
 
 
 def _divides(expr: Expr) -> bool:

@@ -3,8 +3,7 @@
 import math
 import struct
 from collections.abc import Callable
-from datetime import UTC, date, datetime, time, timedelta
-from decimal import Decimal
+from datetime import datetime, time, timedelta
 from functools import lru_cache, partial
 from struct import Struct
 from typing import Any, Final, NamedTuple
@@ -14,10 +13,10 @@ from exdbsql.engine.query.catalog.oids import FIRST_USER_OID, type_oid
 from exdbsql.engine.query.functions.identifier_casts import routine_name, routine_oid
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import OID, REGPROC, SqlType
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
-from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
 from exdbsql.schema.values.record import Record
 
@@ -29,20 +28,14 @@ INVALID_BINARY: Final = "22P03"
 _OID: Final = Struct("!I")
 _INT64: Final = Struct("!q")
 _INTERVAL: Final = Struct("!qii")
-_NUMERIC: Final = Struct("!HhHH")
 _ARRAY: Final = Struct("!iiI")
 _DIMENSION: Final = Struct("!ii")
 _EPOCH: Final = datetime(2000, 1, 1)
 _MICROSECOND: Final = timedelta(microseconds=1)
-_NEGATIVE: Final = 0x4000
-_MAX_SCALE: Final = 0x3FFF
-_SPECIAL_NUMERICS: Final = {0xC000: "NaN", 0xD000: "Infinity", 0xF000: "-Infinity"}
 _TEXT_OIDS: Final = frozenset({18, 19, 25, 1042, 1043})
 _FIXED_WIDTH: Final = {
     "boolean": Struct("!?"),
     "smallint": INT16,
-    "integer": INT32,
-    "bigint": _INT64,
     "real": Struct("!f"),
     "double precision": Struct("!d"),
 }
@@ -99,6 +92,8 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
         return Codec(lambda name: number.encode(routine_oid(name)), lambda data: routine_name(number.decode(data)))
     if (definition := kind.definition) is not None and definition.binary is not None:
         return Codec(*definition.binary)
+    if (form := NUMBER_FORMS.get(kind.name)) is not None:
+        return Codec(*form)
     if (layout := _FIXED_WIDTH.get(kind.name)) is not None:
         return Codec(layout.pack, lambda data: layout.unpack(data)[0])
     match kind.name:
@@ -106,16 +101,8 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
             return Codec(bytes, bytes)
         case "uuid":
             return Codec(lambda value: value.bytes, lambda data: UUID(bytes=data))
-        case "numeric":
-            return Codec(_encode_numeric, _decode_numeric)
         case "jsonb":
             return Codec(lambda value: b"\1" + str(value).encode(encoding), partial(_decode_jsonb, encoding))
-        case "date":
-            return _since_epoch(_EPOCH.date(), timedelta(days=1), INT32)
-        case "timestamp without time zone":
-            return _since_epoch(_EPOCH, _MICROSECOND, _INT64)
-        case "timestamp with time zone":
-            return _since_epoch(_EPOCH.replace(tzinfo=UTC), _MICROSECOND, _INT64)
         case "time without time zone":
             return Codec(_encode_time, _decode_time)
         case "interval":
@@ -124,23 +111,6 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
                 lambda data: Interval(*reversed(_INTERVAL.unpack(data))),
             )
     raise ProgrammingError(f"type {kind.name} has no binary format", sqlstate=states.UNDEFINED_FUNCTION)
-
-
-def _since_epoch(epoch: date, unit: timedelta, layout: Struct) -> Codec:
-    """A count of units since the year 2000. The extreme counts are the infinities."""
-    limit = 1 << (8 * layout.size - 1)
-    words = {limit - 1: "infinity", -limit: "-infinity"}
-
-    def encode(value: date) -> bytes:
-        if isinstance(value, Infinite):
-            return layout.pack(limit - 1 if value.sign > 0 else -limit)
-        return layout.pack((value - epoch) // unit)
-
-    def decode(data: bytes) -> Any:
-        (count,) = layout.unpack(data)
-        return words.get(count) or epoch + count * unit
-
-    return Codec(encode, decode)
 
 
 def _encode_time(value: time) -> bytes:
@@ -158,33 +128,6 @@ def _decode_jsonb(encoding: str, data: bytes) -> str:
     if data[:1] != b"\1":
         raise ValueError("unknown version")
     return decode_text(data[1:], encoding)
-
-
-def _encode_numeric(value: Decimal) -> bytes:
-    """Digit count, weight of the first digit, sign, scale, and the digits in base 10000."""
-    text = format(Decimal(value), "f")
-    if not text[-1].isdigit():
-        return _NUMERIC.pack(0, 0, next(sign for sign, word in _SPECIAL_NUMERICS.items() if word == text), 0)
-    whole, _, fraction = text.lstrip("-").partition(".")
-    padded = "0" * (-len(whole) % 4) + whole + fraction + "0" * (-len(fraction) % 4)
-    start, end = (len(padded) - len(padded.lstrip("0"))) // 4, len(padded.rstrip("0"))
-    digits = [int(padded[at : at + 4]) for at in range(4 * start, end, 4)]
-    weight = (len(whole) - 1) // 4 - start if digits else 0
-    sign = _NEGATIVE if digits and text[0] == "-" else 0
-    return _NUMERIC.pack(len(digits), weight, sign, len(fraction)) + struct.pack(f"!{len(digits)}H", *digits)
-
-
-def _decode_numeric(data: bytes) -> str:
-    count, weight, sign, scale = _NUMERIC.unpack_from(data)
-    digits = struct.unpack(f"!{count}H", data[_NUMERIC.size :])
-    if sign in _SPECIAL_NUMERICS:
-        return _SPECIAL_NUMERICS[sign]
-    if sign not in (0, _NEGATIVE) or scale > _MAX_SCALE or max(digits, default=0) > 9999:
-        raise ValueError("invalid numeric")
-    length = max(0, 4 * (weight + 1) + scale)
-    text = "".join(f"{digit:04}" for digit in digits).ljust(length, "0")[:length].zfill(scale + 1)
-    point = len(text) - scale
-    return f"{'-' if sign else ''}{text[:point]}.{text[point:]}"
 
 
 def _encode_array(element: Codec, oid: int, array: Array) -> bytes:

@@ -90,6 +90,7 @@ class TypeDefinition:
         has_order: False if values can be neither sorted nor compared for equality.
         accepts: the Python classes of parameters that `coerce` converts where the context asks for this type.
         arrow: None if Arrow gets the text.
+        subtype: the name of the type of a range's bounds, or of a multirange's ranges.
     """
 
     name: str
@@ -110,6 +111,7 @@ class TypeDefinition:
     has_order: bool = True
     accepts: tuple[type, ...] = ()
     arrow: ArrowForm | None = None
+    subtype: str | None = None
 
     @property
     def is_pseudo(self) -> bool:

@@ -207,6 +207,14 @@ class SqlType:
         return [self] if self.element is None else self.element.scalar_types
 
     @property
+    def subtype(self) -> "SqlType | None":
+        """The type of the bounds of a range or multirange; None for the others."""
+        if (definition := self.definition) is None or definition.subtype is None:
+            return None
+        inner = SqlType(definition.subtype)
+        return inner.subtype or inner
+
+    @property
     def has_order(self) -> bool:
         """Whether values can be compared, as keys, sorting and grouping require. json cannot."""
         if self.attributes is not None:

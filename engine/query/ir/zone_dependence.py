@@ -14,6 +14,8 @@ def _reads_zone(call: Call) -> bool:
     if call.template.startswith(("moment_difference(", "trunc_in_zone(")):
         return False
     types = [t for part in (call, *call.args) if part.type is not None for t in part.type.scalar_types]
+    if any(t.subtype == TIMESTAMPTZ for t in types):  # Only the text of a range depends on the zone.
+        return types[0].is_text or types[0].is_json or (call.name == "cast" and types[-1].is_text)
     names = {t.name for t in types}
     return TIMESTAMPTZ.name in names or ("interval" in names and (types[0].is_text or types[0].is_json))
 

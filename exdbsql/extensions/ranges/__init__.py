@@ -1,7 +1,22 @@
-"""Ranges of numbers, dates and timestamps."""
+"""Ranges and multiranges of numbers, dates and timestamps."""
 
 from typing import Final
 
 from exdbsql.schema.base.manifests import Manifest
 
-MANIFEST: Final = Manifest(__name__, "ranges", None, "ranges of numbers, dates and timestamps")
+_TYPES: Final = tuple(
+    prefix + family for prefix in ("int4", "int8", "num", "date", "ts", "tstz") for family in ("range", "multirange")
+)
+_FUNCTIONS: Final = (
+    *("lower", "upper", "isempty", "lower_inc", "upper_inc", "lower_inf", "upper_inf"),
+    *("range_merge", "multirange", "unnest", "range_agg", "range_intersect_agg"),
+)
+MANIFEST: Final = Manifest(
+    __name__,
+    "ranges",
+    None,
+    "ranges of numbers, dates and timestamps",
+    types=_TYPES,
+    functions=(*_TYPES, *_FUNCTIONS),
+    operators=("&&", "@>", "<@", "<<", ">>", "&<", "&>", "-|-", "+", "*", "-"),
+)
