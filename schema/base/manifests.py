@@ -24,6 +24,7 @@ class Manifest:
         functions: the names of its functions and aggregates.
         operators: the symbols of its operators.
         operator_classes: the names of its operator classes.
+        refused: the names of functions that PostgreSQL's version has and this one lacks. A call raises 0A000.
     """
 
     package: str
@@ -35,6 +36,7 @@ class Manifest:
     operators: tuple[str, ...] = ()
     operator_classes: tuple[str, ...] = ()
     settings: tuple[DeclaredSetting, ...] = ()
+    refused: tuple[str, ...] = ()
 
     def load(self, module: str, attribute: str) -> Any:
         """Return an attribute of one of the folder's modules, or None if the folder has no such module."""

@@ -56,6 +56,18 @@ class LengthModifier(NamedTuple):
     resize: Callable[[Any, int], Any] | None = None
 
 
+class Subscripts(NamedTuple):
+    """``value[key]`` for a type that maps texts to texts.
+
+    Attributes:
+        get: takes a value and a key, which are not NULL.
+        assign: takes the old value, the key and the new text, which may all be NULL, and returns the new value.
+    """
+
+    get: Callable[[Any, str], str | None]
+    assign: Callable[[Any, str | None, str | None], Any]
+
+
 class ArrowForm(NamedTuple):
     """A type's column in Arrow and Parquet. The type's `coerce` must accept what such a column holds.
 
@@ -112,6 +124,7 @@ class TypeDefinition:
     accepts: tuple[type, ...] = ()
     arrow: ArrowForm | None = None
     subtype: str | None = None
+    subscripts: Subscripts | None = None
 
     @property
     def is_pseudo(self) -> bool:

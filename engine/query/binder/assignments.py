@@ -7,7 +7,7 @@ from functools import cached_property
 from itertools import takewhile
 from typing import Any, NamedTuple
 
-from exdbsql.engine.query.binder import records, rows, structures
+from exdbsql.engine.query.binder import keyed_subscripts, records, rows, structures
 from exdbsql.engine.query.binder.definitions import bound_default
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.jsonb_assignment import assign_member
@@ -204,6 +204,8 @@ def _assigned(
     if not path or column.type.name == "jsonb":
         new = operators.assigned(context, node, value.expr, column.type, column.name)
         return assign_member(binder, old, indexes, new) if path else new
+    if keyed := keyed_subscripts.bind(binder, old, indexes, value.expr):
+        return keyed
     index = indexes[0]
     if column.type.element is None:
         message = f"cannot subscript type {column.type} because it does not support subscripting"

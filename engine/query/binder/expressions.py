@@ -58,6 +58,7 @@ from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import DatabaseError
@@ -352,6 +353,8 @@ class ExpressionBinder:
         found = [*self.context.functions.get(name, ()), *REGISTRY.functions.get(name, ())]
         if not found and name in catalog.TEXT_SEARCH_FUNCTIONS:
             raise self.context.unsupported(node, "full-text search")
+        if not found and any(name in manifest.refused for manifest in manifests()):
+            raise self.context.unsupported(node, f"the function {name}")
         if not found:
             hint = did_you_mean(
                 name, {*REGISTRY.functions, *calls.FORMS, *AGGREGATE_NAMES, *self.context.functions, "exists"}

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.query.binder import keyed_subscripts
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, ScalarSubquery
 from exdbsql.engine.query.library import array_values as arrays
@@ -81,6 +82,8 @@ def subscript(binder: ExpressionBinder, node: syntax.Subscript) -> Expr:
         if has_slice:
             raise binder.context.error(node, "jsonb subscript does not support slices", sqlstate.DATATYPE_MISMATCH)
         return _member(binder, arg, positions)
+    if keyed := keyed_subscripts.bind(binder, arg, node.indexes):
+        return keyed
     if arg.type is NAME and len(positions) == 1 and not has_slice:
         return Call(CHAR, True, "subscript", "{0}[{1}:][:1]", (arg, _index(binder, positions[0], arg)))
     if arg.type is None or arg.type.element is None:

@@ -143,12 +143,17 @@ def _can_convert_row(source: SqlType, target: SqlType) -> bool:
 
 def can_assign(source: SqlType, target: SqlType) -> bool:
     """Whether INSERT and UPDATE may put a value of `source` into a column of `target` without a cast."""
-    if target.is_text or can_convert_implicitly(source, target):
+    if _is_string(target) or can_convert_implicitly(source, target):
         return True
     if source.element is not None and target.element is not None:
         return can_assign(source.element, target.element)
     cast = _find_cast(source, target)
     return cast is not None and cast.context is not CastContext.EXPLICIT
+
+
+def _is_string(t: SqlType) -> bool:
+    """Whether a type is in the string category, so that it converts from and to every type through text."""
+    return t.is_text or (t.definition is not None and t.definition.layout[0] == "S")
 
 
 def _find_cast(source: SqlType, target: SqlType) -> Cast | None:
@@ -162,6 +167,8 @@ def convert(expr: Expr, target: SqlType) -> Expr:
     if is_padded(source) and not is_padded(target) and (target.is_array or not source.is_array):
         expr = without_padding(expr)
         source = expr.known_type
+    if source.name != target.name and TEXT not in (source, target) and _has_text_between(source, target):
+        expr, source = convert(expr, TEXT), TEXT
     if target == NAME and not source.is_text:
         expr, source = convert(expr, TEXT), TEXT
     if source.name == target.name or (source.is_text and target.is_text and target != NAME):
@@ -179,6 +186,10 @@ def convert(expr: Expr, target: SqlType) -> Expr:
         return Const(target, True, None)
     nullable = expr.nullable or template.startswith("time_part(")
     return Call(target.unconstrained, nullable, "cast", template, (expr,), checked=checked, names=names)
+
+
+def _has_text_between(source: SqlType, target: SqlType) -> bool:
+    return any(_is_string(t) and not t.is_text for t in (source, target)) and _find_cast(source, target) is None
 
 
 def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tuple[str, Any], ...]]:

@@ -53,7 +53,7 @@ class Function:
         least: how many arguments a variadic call has at least.
         nullable: NULL may come out though no argument is NULL.
         names: objects that the template refers to, beside those of the runtime.
-        types_too: the template takes the arguments' types: ``{types}``.
+        types_too: the template's function gets the tuple of the arguments' types before the arguments.
         rows: a set-returning function: names and kinds of its columns; `result` is that of its only column, if there is one.
         volatility: a stable or volatile function is refused in indexes and generated columns. A volatile one is also
             called exactly as often as SQL specifies.

@@ -161,6 +161,12 @@ def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args:
             f"from_zero({template})",
             replace(function, names=(*function.names, ("from_zero", from_zero))),
         )
+    if function.types_too:
+        types = tuple(arg.type for arg in converted)
+        template, function = (
+            template.replace("(", "(types, ", 1),
+            replace(function, names=(*function.names, ("types", types))),
+        )
     if function.variadic:
         rest = "".join(f"{slot}, " for slot in slots[1:])
         template = template.replace("{all}", ", ".join(slots)).replace("{rest}", rest)

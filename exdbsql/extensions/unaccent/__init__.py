@@ -4,4 +4,11 @@ from typing import Final
 
 from exdbsql.schema.base.manifests import Manifest
 
-MANIFEST: Final = Manifest(__name__, "unaccent", "1.1", "removal of accents from text")
+MANIFEST: Final = Manifest(
+    __name__,
+    "unaccent",
+    "1.1",
+    "removal of accents from text",
+    types=("regdictionary",),
+    functions=("unaccent",),
+)

@@ -1,0 +1,73 @@
+"""The type citext."""
+
+from functools import total_ordering
+from typing import Any, Final
+
+from exdbsql.schema.base.word_characters import word_pattern
+from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
+from exdbsql.schema.types.text_types import text_conversions
+from exdbsql.schema.values.conversion import Conversions
+from exdbsql.schema.values.typed_value import TypedValue
+
+_as_text: Final = text_conversions().coerce
+
+
+def folded(text: str) -> str:
+    """The text in lower case, by Unicode 14. Nodes must agree on equal keys, so later letters stay as they are."""
+    if text.isascii():
+        return text.lower()
+    text = text.replace("İ", "i").replace("Σ", "\N{GREEK SMALL LETTER SIGMA}")  # `str.lower` has rules for these.
+    return word_pattern().sub(lambda word: word[0].lower(), text)
+
+
+@total_ordering
+class Citext(TypedValue):
+    """A text that keeps its spelling, and compares by its lower case."""
+
+    __slots__ = ("key", "text")
+
+    def __init__(self, text: str) -> None:
+        key = folded(text)
+        self.text, self.key = text, text if key == text else key
+
+    @property
+    def type_name(self) -> str:
+        """``citext``."""
+        return "citext"
+
+    def to_python(self) -> str:
+        """The text."""
+        return self.text
+
+    def distribution_key(self) -> str:
+        """The lower case."""
+        return self.key
+
+    def __str__(self) -> str:
+        return self.text
+
+    def __repr__(self) -> str:
+        return f"Citext({self.text!r})"
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Citext) and self.key == other.key
+
+    def __lt__(self, other: "Citext") -> bool:
+        return self.key < other.key if isinstance(other, Citext) else NotImplemented
+
+    def __hash__(self) -> int:
+        return hash(self.key)
+
+
+def _coerce(value: Any) -> Citext | None:
+    return value if value is None or isinstance(value, Citext) else Citext(_as_text(value))
+
+
+_CONVERSIONS: Final = Conversions(None, None, _coerce, _coerce, str)
+_BINARY: Final = BinaryForm(lambda value: value.text.encode(), lambda data: _coerce(data.decode()))
+TYPES: Final = (
+    TypeDefinition(
+        "citext", "citext", 15000, 15001, -1, "Six", lambda _: _CONVERSIONS, ("citext",), binary=_BINARY,
+        collation_oid=100,
+    ),
+)  # fmt: skip

@@ -1,0 +1,137 @@
+"""`Hstore`, and its text and binary forms."""
+
+import re
+from collections.abc import Iterable
+from functools import total_ordering
+from itertools import accumulate
+from struct import Struct
+from typing import Any, Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.values.conversion import shortened
+from exdbsql.schema.values.json_text import ordered
+from exdbsql.schema.values.typed_value import TypedValue
+
+Pair = tuple[str, str | None]
+
+_LENGTH: Final = Struct("!i")
+_QUOTED: Final = r'"(?:[^"\\]++|\\.)*+"'
+_PAIR: Final = re.compile(
+    rf'\s*+({_QUOTED}|(?!")(?:[^\s=\\]++|\\.)++)\s*+=>\s*+({_QUOTED}|(?:[^\s"\\]|\\.)(?:[^\s,\\]++|\\.)*+)\s*+(?:,|\Z)',
+    re.ASCII | re.DOTALL,
+)
+_END: Final = re.compile(r"\s*+\Z", re.ASCII)
+_ESCAPED: Final = re.compile(r"\\(.)", re.DOTALL)
+
+
+@total_ordering
+class Hstore(TypedValue):
+    """Text values or NULLs by text keys.
+
+    Attributes:
+        pairs: in PostgreSQL's order, which is by the length and then the bytes of the keys. It must not be changed.
+    """
+
+    __slots__ = ("pairs",)
+
+    def __init__(self, pairs: dict[str, str | None]) -> None:
+        self.pairs = pairs
+
+    @classmethod
+    def of(cls, pairs: Iterable[Pair]) -> "Hstore":
+        """The value of pairs in any order. The first pair of a key counts."""
+        return cls(ordered(reversed(list(pairs))))
+
+    @classmethod
+    def parse(cls, text: str) -> "Hstore":
+        """Read ``key => value, ...``. Raises ProgrammingError 42601."""
+        pairs: list[Pair] = []
+        at = 0
+        while found := _PAIR.match(text, at):
+            value = _unquoted(found[2])
+            is_null = len(value) == 4 and value.upper() == "NULL" and found[2][0] != '"'
+            pairs.append((_unquoted(found[1]), None if is_null else value))
+            at = found.end()
+        if not _END.match(text, at):
+            message = f'syntax error in hstore, near "{shortened(text[at:].lstrip())}"'
+            raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, hint="Write key => value, key => value.")
+        return cls.of(pairs)
+
+    @classmethod
+    def from_bytes(cls, data: bytes) -> "Hstore":
+        """Read the binary format. Raises ValueError, struct.error or DataError."""
+        (count,), at = _LENGTH.unpack_from(data), 4
+        texts: list[str | None] = []
+        for _ in range(2 * count):
+            (size,), at = _LENGTH.unpack_from(data, at), at + 4
+            texts.append(None if size < 0 else data[at : at + size].decode())
+            at += max(size, 0)
+        if count < 0 or at != len(data) or any("\0" in text for text in texts if text):
+            raise ValueError("invalid hstore")
+        return cls.of(zip(map(required_key, texts[::2]), texts[1::2], strict=True))
+
+    def to_bytes(self) -> bytes:
+        """The binary format."""
+        parts = [_LENGTH.pack(len(self.pairs))]
+        for text in self.flat():
+            data = (text or "").encode()
+            parts += _LENGTH.pack(-1 if text is None else len(data)), data
+        return b"".join(parts)
+
+    def flat(self) -> list[str | None]:
+        """The keys and values in turn."""
+        return [text for pair in self.pairs.items() for text in pair]
+
+    @property
+    def type_name(self) -> str:
+        """``hstore``."""
+        return "hstore"
+
+    def byte_size(self) -> int:
+        """The approximate size."""
+        return sum(8 + len(key) + len(value or "") for key, value in self.pairs.items())
+
+    def to_python(self) -> dict[str, str | None]:
+        """A copy of the pairs."""
+        return dict(self.pairs)
+
+    to_json = to_python
+
+    def _order(self) -> tuple[Any, ...]:
+        """PostgreSQL compares the bytes of all texts, then their number, and then where each ends."""
+        texts = self.flat()
+        parts = [(text or "").encode() for text in texts]
+        ends = zip(accumulate(map(len, parts)), texts, strict=True)
+        return b"".join(parts), len(parts), [(end, text is None) for end, text in ends]
+
+    def __str__(self) -> str:
+        return ", ".join(f"{_quoted(key)}=>{_quoted(value)}" for key, value in self.pairs.items())
+
+    def __repr__(self) -> str:
+        return f"Hstore({self.pairs!r})"
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Hstore) and self.pairs == other.pairs
+
+    def __lt__(self, other: "Hstore") -> bool:
+        return self._order() < other._order() if isinstance(other, Hstore) else NotImplemented
+
+    def __hash__(self) -> int:
+        return hash(tuple(self.pairs.items()))
+
+
+def required_key(key: str | None) -> str:
+    """`key`; DataError 22004 if it is NULL."""
+    if key is None:
+        raise DataError("null value not allowed for hstore key", sqlstate="22004")
+    return key
+
+
+def _unquoted(word: str) -> str:
+    word = word[1:-1] if word[0] == '"' else word
+    return _ESCAPED.sub(r"\1", word) if "\\" in word else word
+
+
+def _quoted(text: str | None) -> str:
+    return "NULL" if text is None else '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
