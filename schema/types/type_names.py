@@ -31,14 +31,11 @@ _WITH_PARAMETERS: Final = (*_NUMERIC, *_TEXT_WITH_LENGTH, *_TEMPORAL, "interval"
 
 # Types of PostgreSQL, and habits from other databases, with what to use instead.
 _MISSING: Final[dict[str, str | None]] = {
-    "timetz": "Use timestamptz.",
     "money": "Use numeric(p,s).",
     "serial": "Serial types are allowed only in column definitions. Use integer.",
     "bigserial": "Serial types are allowed only in column definitions. Use bigint.",
     "smallserial": "Serial types are allowed only in column definitions. Use smallint.",
     "xml": "Use text.",
-    "bit": "Use bytea.",
-    "varbit": "Use bytea.",
     "macaddr": "Use text.",
     "point": None,
     **dict.fromkeys(("tsvector", "tsquery"), "Full-text search is not supported."),
@@ -211,8 +208,6 @@ def _temporal(reader: TokenReader, name: str) -> SqlType:
     elif not zoned:
         reader.accept("without", "time", "zone")
     if name == "time":
-        if zoned and "timetz" not in TYPES.by_spelling:
-            raise reader.not_supported("the type time with time zone", hint=_MISSING["timetz"])
         return SqlType(f"time {'with' if zoned else 'without'} time zone", precision=precision)
     return SqlType(f"timestamp {'with' if zoned else 'without'} time zone", precision=precision)
 

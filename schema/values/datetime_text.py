@@ -55,13 +55,18 @@ def read_moment(text: str, order: str, *, date_only: bool) -> datetime:
 
 def read_time(text: str, order: str) -> timedelta:
     """The time since midnight in `text`. A date or a zone is checked and ignored."""
+    return read_zoned_time(text, order)[0]
+
+
+def read_zoned_time(text: str, order: str) -> tuple[timedelta, datetime | None, tzinfo | None]:
+    """The time since midnight in `text`, with the date and the zone if it has them."""
     parts = _Parts(order, time_only=True)
     parts.read(text)
     if "hour" not in parts.known:
         raise BadSpelling
-    if parts.date_parts or (parts.zone is not None and parts.zone.utcoffset(None) is None):
-        parts.midnight()
-    return parts.time_of_day()
+    needs_date = parts.date_parts or (parts.zone is not None and parts.zone.utcoffset(None) is None)
+    day = parts.midnight() if needs_date else None
+    return parts.time_of_day(), day, parts.zone
 
 
 def microseconds(fraction: str | None) -> int:

@@ -27,16 +27,17 @@ if TYPE_CHECKING:
 
 
 CLOCKS: Final = {
-    "current_date": DATE,
-    "current_timestamp": TIMESTAMPTZ,
-    "localtime": TIME,
-    "localtimestamp": TIMESTAMP,
+    "current_date": DATE.name,
+    "current_time": "time with time zone",
+    "current_timestamp": TIMESTAMPTZ.name,
+    "localtime": TIME.name,
+    "localtimestamp": TIMESTAMP.name,
 }
 
 
 def clock(binder: ExpressionBinder, node: syntax.ValueKeyword) -> Expr:
     """One of `CLOCKS`."""
-    moment, target = Clock(TIMESTAMPTZ, False), CLOCKS[node.name]
+    moment, target = Clock(TIMESTAMPTZ, False), SqlType(CLOCKS[node.name])
     if node.precision is None:
         return convert(moment, target)
     digits = binder.context.literal_value(node.precision)
@@ -94,7 +95,7 @@ def _overlaps(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     unified, target = operators.unify(context, node, ends, "OVERLAPS")
     if target is None or target == DATE:
         target = TIMESTAMPTZ if target is None else TIMESTAMP
-    if target.name not in (TIMESTAMP.name, TIMESTAMPTZ.name, TIME.name):
+    if target.definition is None or target.definition.layout[0] != "D":
         raise operators.no_operator(context, node, "OVERLAPS", (unified[0], unified[2]))
     return binder.call(node, "overlaps", [operators.coerced(context, node, e, target) for e in unified])
 

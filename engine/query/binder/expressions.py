@@ -185,7 +185,7 @@ class ExpressionBinder:
         )
 
     def bit_string(self, node: syntax.BitString) -> Expr:
-        raise self.context.unsupported(node, "the type bit")
+        return operators.resolved(self.context, node, Const(None, False, node.text), SqlType("bit"))
 
     # predicates
 

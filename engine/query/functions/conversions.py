@@ -184,7 +184,7 @@ def convert(expr: Expr, target: SqlType) -> Expr:
     template, checked, names = _conversion(source, target)
     if isinstance(expr, Const) and expr.value is None:
         return Const(target, True, None)
-    nullable = expr.nullable or template.startswith("time_part(")
+    nullable = expr.nullable or template.startswith("time_part")
     return Call(target.unconstrained, nullable, "cast", template, (expr,), checked=checked, names=names)
 
 
@@ -193,9 +193,9 @@ def _has_text_between(source: SqlType, target: SqlType) -> bool:
 
 
 def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tuple[str, Any], ...]]:
-    """Template, whether the result must be checked for its range, and names."""
+    """Template, whether the result must be checked for its range, and names. A cast may use the target's ``{length}``."""
     if (cast := _find_cast(source, target)) is not None:
-        return cast.template, cast.checked, cast.names
+        return cast.template.replace("{length}", str(target.length)), cast.checked, cast.names
     if source.is_record and target.is_record and _can_convert_row(source, target):
         return ("to_row({0})", False, (("to_row", target.coerce),)) if target.is_composite else ("{0}", False, ())
     if target.is_text:

@@ -9,7 +9,7 @@ from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.types.sql_types import DATE, TEXT, TIME, TIMESTAMP, TIMESTAMPTZ, SqlType
+from exdbsql.schema.types.sql_types import DATE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType
 
 _DAYS_AHEAD: Final = {"today": 0, "tomorrow": 1, "yesterday": -1}
 _RELATIVE: Final = re.compile(
@@ -31,7 +31,9 @@ def relative_date(expr: Expr, target: SqlType) -> Expr | None:
     if not isinstance(expr, Const) or not isinstance(expr.value, str):
         return None
     found, target = is_relative(expr.value), target.unconstrained
-    if found is None or not (target in (DATE, TIMESTAMP, TIMESTAMPTZ) or (target == TIME and not found["day"])):
+    if found is None or target.definition is None or target.definition.layout[0] != "D":
+        return None
+    if found["day"] and target not in (DATE, TIMESTAMP, TIMESTAMPTZ):
         return None
     word, clock = expr.value.lower(), Clock(TIMESTAMPTZ, False)
     value = (
