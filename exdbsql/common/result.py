@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 
 Row = tuple[Any, ...]
@@ -42,14 +43,18 @@ class Shape:
     Attributes:
         kind: the statement's first word or words, as the command tag shows them.
         columns: the result's columns, or None for a statement that gives no rows.
+        typed_positions: the positions of the columns that have values of the class `TypedValue`, or arrays of them.
     """
 
-    __slots__ = ("columns", "description", "kind")
+    __slots__ = ("columns", "description", "kind", "typed_positions")
 
     def __init__(self, kind: str, columns: tuple[ColumnInfo, ...] | None = None) -> None:
         self.kind = kind
         self.columns = columns
         self.description = None if columns is None else [column.description for column in columns]
+        self.typed_positions = tuple(
+            at for at, column in enumerate(columns or ()) if TYPES.in_folder(column.type_name.removesuffix("[]"))
+        )
 
     def tag(self, count: int) -> str:
         """PostgreSQL's command tag: ``SELECT 3``, ``INSERT 0 1``, ``UPDATE 2``, ``CREATE TABLE``."""

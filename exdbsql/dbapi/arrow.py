@@ -9,7 +9,9 @@ from typing import Any, Final
 from exdbsql.common.result import ColumnInfo, Row
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.errors import DataError, InterfaceError, NotSupportedError
+from exdbsql.schema.errors import DataError, InterfaceError, NotSupportedError, ProgrammingError
+from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.infinity import any_infinite
@@ -52,6 +54,8 @@ def arrow_type(column: ColumnInfo, values: Iterable[Any] | None = None) -> Any:
         return element and pa.list_(element)
     if name.partition(" ")[0] == "interval":
         return pa.duration("us")
+    if (definition := TYPES.in_folder(name)) is not None and definition.arrow is not None:
+        return definition.arrow.data_type(pa)
     if name != "numeric":
         return _TYPES.get(name, pa.string())
     precision, scale = column.precision, column.scale or 0
@@ -78,18 +82,32 @@ def record_batches(columns: Sequence[ColumnInfo], rows: Iterator[Row], size: int
 
     def batches() -> Iterator[Any]:
         while part := list(islice(rows, size)):
-            arrays = [to_array([row[at] for row in part], field) for at, field in enumerate(schema)]
+            arrays = [to_array([row[at] for row in part], field, columns[at]) for at, field in enumerate(schema)]
             yield pa.record_batch(arrays, schema=schema)
 
     return pa.RecordBatchReader.from_batches(schema, batches())
 
 
-def to_array(values: Sequence[Any], field: Any) -> Any:
+def to_array(values: Sequence[Any], field: Any, column: ColumnInfo) -> Any:
     """The Arrow array of a column's values. Raises DataError if the field's type cannot hold one of them."""
     try:
+        name = column.type_name.removesuffix("[]")
+        if TYPES.in_folder(name) is not None:
+            return pa.array(_typed_for_arrow(values, column.type_name), field.type)
         return pa.array(_for_arrow(values, field.type), field.type)
-    except (DataError, ValueError, OverflowError) as error:
+    except (DataError, ValueError, OverflowError, pa.ArrowTypeError) as error:
         raise _unfit(field.name, error.message if isinstance(error, DataError) else str(error)) from error
+
+
+def _typed_for_arrow(values: Iterable[Any], name: str) -> list[Any]:
+    """The values may be stored ones, or those that the cursor returns."""
+    if name.endswith("[]"):
+        return _each(lambda array: _typed_for_arrow(array, name.removesuffix("[]")), values)
+    form, coerce = TYPES.by_name[name].arrow, SqlType(name).coerce
+    try:
+        return _each(form.convert if form else lambda value: str(coerce(value)), values)
+    except ProgrammingError:
+        raise ValueError("it has a multidimensional array") from None
 
 
 def _for_arrow(values: Sequence[Any], kind: Any) -> Sequence[Any]:

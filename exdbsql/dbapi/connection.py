@@ -36,6 +36,7 @@ from exdbsql.dbapi.notifies import Notifies
 from exdbsql.dbapi.plain_cursor import JsonLoads, PlainCursor
 from exdbsql.dbapi.retry import check_arguments, pauses, run_transaction
 from exdbsql.dbapi.row_factories import RowFactory, tuple_row
+from exdbsql.dbapi.typed_results import ValueLoader, to_python
 from exdbsql.schema import errors
 from exdbsql.schema.errors import InterfaceError, NotSupportedError, OperationalError
 
@@ -50,6 +51,7 @@ class Connection:
         row_factory: the row factory of new cursors: `tuple_row` (default), `dict_row`, `namedtuple_row` or a custom
             one.
         plain_values: whether new cursors return dict, list, str and timedelta in place of the database's own classes.
+        value_loader: converts the values of bit strings, ranges and the types of extensions in results.
         json_loads: with `plain_values`, a replacement for `json.loads`.
     """
 
@@ -71,6 +73,7 @@ class Connection:
         self._unread: deque[Notification] = deque()
         self.row_factory: RowFactory = tuple_row
         self.plain_values = plain_values
+        self.value_loader: ValueLoader = to_python
         self.json_loads: JsonLoads | None = None
 
     @property

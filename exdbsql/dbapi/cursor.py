@@ -1,7 +1,7 @@
 """The PEP 249 cursor for embedded and remote connections.
 
 An embedded statement can take about a microsecond, so `execute` makes one call and stores the answer unchanged. The
-description, row count and iterator are computed on demand. Rows are the engine's tuples.
+description, row count and iterator are computed on demand. Rows are the engine's tuples, unless they have typed values.
 """
 
 import io
@@ -13,6 +13,7 @@ from exdbsql.commands.copy.statement import Copy as Statement
 from exdbsql.common.result import Answer, Parameters, Row
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.dbapi.copy_stream import Copy
+from exdbsql.dbapi.typed_results import loaded
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import InterfaceError, ProgrammingError
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
@@ -74,7 +75,8 @@ class Cursor:
         """
         run = self._run  # faster than a method call on a slot
         try:
-            self._answer = run(sql, parameters)
+            answer = run(sql, parameters)
+            self._answer = loaded(answer, self.connection.value_loader) if answer[0].typed_positions else answer
         except BaseException:
             self._forget()
             raise

@@ -9,13 +9,16 @@ from typing import Any, Final, Self
 
 from exdbsql.common.result import Parameters, Row
 from exdbsql.dbapi.factory_cursor import FactoryCursor
+from exdbsql.dbapi.typed_results import ValueLoader
 from exdbsql.schema.types import sql_types
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.inet import Inet
 from exdbsql.schema.values.interval import DAYS_PER_MONTH, MONTHS_PER_YEAR, Interval
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.record import Record
+from exdbsql.schema.values.typed_value import TypedValue
 
 JsonLoads = Callable[[str], Any]
 
@@ -42,12 +45,12 @@ class PlainCursor(FactoryCursor):
             if column.type_name not in _ALREADY_PLAIN
         ]
         if converted:
-            make, loads = self._make, self.connection.json_loads
+            make, loads, load = self._make, self.connection.json_loads, self.connection.value_loader
 
             def make_plain(row: Row) -> Any:
                 values = list(row)
                 for position, is_json in converted:
-                    values[position] = _plain(values[position], is_json, loads)
+                    values[position] = _plain(values[position], is_json, loads, load)
                 return make(tuple(values))
 
             self._make = make_plain
@@ -66,23 +69,25 @@ def _described(column: tuple[Any, ...]) -> tuple[Any, ...]:
     element = kind.removesuffix("[]")
     if kind == "numeric" and precision and 0 <= (scale or 0) <= precision <= _DECIMAL_DIGITS:
         kind = "decimal"
-    elif element not in _BUILT_IN and not element.startswith("interval "):  # an enum type
+    elif not (element in _BUILT_IN or element.startswith("interval ") or TYPES.in_folder(element)):  # an enum type
         kind = "text" if element == kind else "text[]"
     return (name, kind, *column[2:])
 
 
-def _plain(value: Any, is_json: bool, loads: JsonLoads | None) -> Any:
+def _plain(value: Any, is_json: bool, loads: JsonLoads | None, load: ValueLoader) -> Any:
     kind = type(value)
     if kind is Array:
-        return [_plain(element, is_json, loads) for element in value.elements]
+        return [_plain(element, is_json, loads, load) for element in value.elements]
     if kind is Record:
-        return tuple(_plain(field, False, loads) for field in value.values)
+        return tuple(_plain(field, False, loads, load) for field in value.values)
     if kind is Jsonb:
         return _document(value.root) if loads is None else loads(str(value))
     if kind is EnumValue or kind is Inet:
         return str(value)
     if kind is Interval:
         return _timedelta(value)
+    if isinstance(value, TypedValue):  # a field of a record
+        return load(value)
     return (loads or json.loads)(value) if is_json and kind is str else value
 
 

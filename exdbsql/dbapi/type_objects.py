@@ -61,6 +61,7 @@ DATETIME = TypeObject(
     "date",
     "time",
     "time without time zone",
+    "time with time zone",
     "timestamp",
     "timestamp without time zone",
     "timestamp with time zone",

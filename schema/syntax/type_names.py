@@ -40,6 +40,8 @@ def read_typed_literal(reader: Reader) -> nodes.Cast | None:
         return None
     if not modifiers and reader.keys[reader.at - 1] in _CHARACTER:  # Only a column or a cast defaults to char(1).
         text, parts = "bpchar", ("bpchar",)
+    elif not modifiers and reader.keys[reader.at - 1] == "bit":  # The same holds for bit(1).
+        text = '"bit"'
     value = operands.read_string(reader)
     if word == "interval" and reader.key in _FIELDS:
         fields_start = reader.start

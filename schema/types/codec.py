@@ -8,7 +8,7 @@ extension Python class          bytes
 ========= ===================== =====================================================================
 1         decimal.Decimal       its text in ASCII (keeps the scale)
 2         datetime.date         4, unsigned: proleptic Gregorian ordinal
-3         datetime.time         8, unsigned: microseconds since midnight
+3         datetime.time         8, unsigned: microseconds since midnight; in a parameter, also 4, signed: seconds east
 4         datetime, naive       8, signed: microseconds since 1970-01-01 00:00
 5         datetime, aware       8, signed: microseconds since 1970-01-01 00:00 UTC; comes back in UTC
 6         uuid.UUID             16
@@ -31,7 +31,7 @@ container cannot declare more elements than the input has bytes, and `max_bytes`
 import struct
 import uuid
 from collections.abc import Iterable, Sequence
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal, InvalidOperation
 from functools import lru_cache
 from typing import Any, Final
@@ -91,6 +91,7 @@ _ONLY_TUPLES: Final = frozenset({tuple})
 _unpackb: Final = msgpack.unpackb
 _new_tuple: Final[Any] = tuple.__new__
 _uint32: Final = struct.Struct(">I")
+_int32: Final = struct.Struct(">i")
 _uint64: Final = struct.Struct(">Q")
 _int64: Final = struct.Struct(">q")
 _interval: Final = struct.Struct(">iiq")
@@ -195,9 +196,10 @@ def _extend(value: object) -> Any:
         return _extension(TIMESTAMPTZ, _int64.pack((value - _EPOCH_UTC) // _MICROSECOND))
     if isinstance(value, date):
         return _extension(DATE, _uint32.pack(value.toordinal()))
-    if isinstance(value, time) and value.tzinfo is None:
+    if isinstance(value, time) and ((offset := value.utcoffset()) is not None or value.tzinfo is None):
         seconds = (value.hour * 60 + value.minute) * 60 + value.second
-        return _extension(TIME, _uint64.pack(seconds * 1_000_000 + value.microsecond))
+        zone = b"" if offset is None else _int32.pack(int(offset.total_seconds()))
+        return _extension(TIME, _uint64.pack(seconds * 1_000_000 + value.microsecond) + zone)
     if isinstance(value, uuid.UUID):
         return _extension(UUID, value.bytes)
     if isinstance(value, timedelta):  # a parameter on its way to the server: it means an interval there
@@ -292,6 +294,9 @@ def _restore_decimal(data: bytes) -> Decimal:
 
 
 def _restore_time(data: bytes) -> time:
+    if len(data) == _uint64.size + _int32.size:
+        zone = timezone(timedelta(seconds=_int32.unpack_from(data, _uint64.size)[0]))
+        return _restore_time(data[: _uint64.size]).replace(tzinfo=zone)
     (microseconds,) = _uint64.unpack(data)
     seconds, microsecond = divmod(microseconds, 1_000_000)
     minutes, second = divmod(seconds, 60)

@@ -73,7 +73,7 @@ class ArrowForm(NamedTuple):
 
     Attributes:
         data_type: makes the Arrow type, given the module ``pyarrow``.
-        convert: converts a value that is not NULL to one that ``pyarrow.array`` accepts.
+        convert: converts a value, or the result of its `to_python`, to one that ``pyarrow.array`` accepts.
     """
 
     data_type: Callable[[Any], Any]
@@ -167,6 +167,7 @@ class TypeRegistry:
         self.by_spelling = _Index(self._load_named)
         self._by_oid: dict[int, TypeDefinition] = {}
         self._by_folder: dict[str, tuple[TypeDefinition, ...]] = {"": ()}
+        self._core_names: set[str] = set()
         self._lock = RLock()
 
     def register(self, definitions: Iterable[TypeDefinition], folder: str = "") -> None:
@@ -178,6 +179,8 @@ class TypeRegistry:
             self._by_oid.update({oid: new for oid in (new.oid, new.array_oid) if oid})
             self.by_name[new.name] = self.by_short_name[new.short_name] = new
             self.by_spelling.update(dict.fromkeys(new.spellings, new))
+        if not folder:
+            self._core_names.update(new.name for new in added)
         self._by_folder[folder] = self._by_folder.get(folder, ()) + added
 
     def load(self, manifest: Manifest) -> tuple[TypeDefinition, ...]:
@@ -192,6 +195,10 @@ class TypeRegistry:
     def by_oid(self, oid: int) -> TypeDefinition | None:
         """The type that has this OID, or whose array type has it. An unknown OID loads all folders."""
         return self._by_oid.get(oid) or next((one for one in self if oid and oid in (one.oid, one.array_oid)), None)
+
+    def in_folder(self, name: str) -> TypeDefinition | None:
+        """The type of this canonical name if a folder provides it. Its values are then of the class `TypedValue`."""
+        return None if name in self._core_names or name not in _manifests_by_type() else self.by_name.get(name)
 
     def _load_named(self, name: str) -> None:
         if (manifest := _manifests_by_type().get(name)) is not None:

@@ -270,8 +270,9 @@ class SqlType:
 def _conversions(t: SqlType) -> Conversions:
     if t.element is not None:
         element = Conversions(t.element.exact, t.element._guard, t.element.coerce, t.element.parse, t.element.format)
+        takes_lists = t.element.definition is not None and list in t.element.definition.accepts
         return array_types.array_conversions(
-            t.name, element, lists_are_elements=t.element.is_json or t.element.is_record
+            t.name, element, lists_are_elements=t.element.is_json or t.element.is_record or takes_lists
         )
     if t.labels is not None:
         return enum_types.enum_conversions(t.name, t.labels)

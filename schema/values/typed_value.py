@@ -29,5 +29,5 @@ class TypedValue:
         return self
 
     def distribution_key(self) -> Any:
-        """Plain SQL values that are equal if the values are equal. Exchanges hash them to choose a node."""
+        """Plain SQL values that are equal if the values are equal. Writes from Dask hash them to choose a node."""
         return str(self)

@@ -48,7 +48,7 @@ def _type_details(source: CatalogSource, t: SqlType, collation: str | None) -> t
     octets = (4 * t.length if t.length else 2**30) if t.is_text and t != NAME else None
     radix = 10 if t.name == "numeric" else 2 if t.name in _BITS else None
     digits = None
-    if not (t.is_array or t.is_enum) and (t.is_temporal or t.name == "interval"):
+    if t.definition is not None and t.definition.layout[0] in "DT":
         digits = 0 if t.name == "date" else 6 if t.precision is None else t.precision
     return octets, radix, digits, t.fields and t.fields.upper(), collation, database, schema, "_" * t.is_array + name
 

@@ -7,7 +7,7 @@ from typing import Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.extensions.bit_strings.types import LENGTH_MISMATCH, Bits, check_length
+from exdbsql.extensions.bit_strings.types import Bits, check_length
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, SqlType
@@ -17,17 +17,11 @@ BIT: Final = SqlType("bit")
 VARBIT: Final = SqlType("bit varying")
 
 _SUBSTRING_ERROR: Final = "22011"
-_BITWISE: Final = (("&", "AND", and_), ("|", "OR", or_), ("#", "XOR", xor))
+_BITWISE: Final = (("&", "bit_and", and_), ("|", "bit_or", or_), ("#", "bit_xor", xor))
 
 
-def _combine(word: str, operation: Callable[[int, int], int], left: Bits, right: Bits) -> Bits:
-    if len(left.digits) != len(right.digits):
-        raise DataError(f"cannot {word} bit strings of different sizes", sqlstate=LENGTH_MISMATCH)
-    return Bits.of_number(operation(left.number, right.number), len(left.digits))
-
-
-def _combine_all(word: str, operation: Callable[[int, int], int], values: Sequence[Bits]) -> Bits | None:
-    return reduce(partial(_combine, word, operation), values) if values else None
+def _combined(operation: Callable[[Bits, Bits], Bits], values: Sequence[Bits]) -> Bits | None:
+    return reduce(operation, values) if values else None
 
 
 def _concatenate(*parts: Bits) -> Bits:
@@ -76,11 +70,6 @@ def _to_integer(name: str, width: int, value: Bits) -> int:
     return int.from_bytes(value.number.to_bytes(width // 8), signed=True)
 
 
-def _aggregate(word: str, operation: Callable[[int, int], int]) -> Function:
-    name = f"bit_{word.lower()}"
-    return Function(name, (BIT,), BIT, "of_bits({0})", names=(("of_bits", partial(_combine_all, word, operation)),))
-
-
 _OF_NUMBER: Final = (("bits_of_number", Bits.of_number),)
 MODULE: Final = Module(
     functions=[
@@ -97,7 +86,7 @@ MODULE: Final = Module(
     ],
     operators=[
         Function.by("||", (VARBIT, VARBIT), VARBIT, _concatenate),
-        *(Function.by(symbol, (BIT, BIT), BIT, partial(_combine, word, how)) for symbol, word, how in _BITWISE),
+        *(Function.by(symbol, (BIT, BIT), BIT, operation) for symbol, _, operation in _BITWISE),
         Function.by("~", (BIT,), BIT, lambda value: Bits.of_number(~value.number, len(value.digits))),
         Function.by("<<", (BIT, INTEGER), BIT, _shift_left),
         Function.by(">>", (BIT, INTEGER), BIT, lambda value, count: _shift_left(value, -count)),
@@ -112,5 +101,9 @@ MODULE: Final = Module(
         Cast.by(BIT, INTEGER, CastContext.EXPLICIT, "bits_to_integer", partial(_to_integer, "integer", 32)),
         Cast.by(BIT, BIGINT, CastContext.EXPLICIT, "bits_to_bigint", partial(_to_integer, "bigint", 64)),
     ],
-    aggregates=[_aggregate(word, operation) for _, word, operation in _BITWISE],
+    aggregates=[
+        Function.by(name, (t,), BIT, partial(_combined, operation))
+        for _, name, operation in _BITWISE
+        for t in (BIT, VARBIT)
+    ],
 )

@@ -46,6 +46,20 @@ class Bits(TypedValue):
     def __str__(self) -> str:
         return self.digits
 
+    def __and__(self, other: "Bits") -> "Bits":
+        return Bits.of_number(self.number & other.number, self._common_length("AND", other))
+
+    def __or__(self, other: "Bits") -> "Bits":
+        return Bits.of_number(self.number | other.number, self._common_length("OR", other))
+
+    def __xor__(self, other: "Bits") -> "Bits":
+        return Bits.of_number(self.number ^ other.number, self._common_length("XOR", other))
+
+    def _common_length(self, operation: str, other: "Bits") -> int:
+        if len(self.digits) != len(other.digits):
+            raise DataError(f"cannot {operation} bit strings of different sizes", sqlstate=LENGTH_MISMATCH)
+        return len(self.digits)
+
 
 def check_length(length: int) -> None:
     """Raises DataError 54000 for more than `MAX_BITS`."""

@@ -112,13 +112,13 @@ def _read_partition(bounds: bytes, scan: _Scan, columns: list[str]) -> Any:
         answers = [NodeRows(node, one, _fetch(one, scan, columns, bounds)) for node, one in connections.items()]
         for answer in answers:
             chosen = newest_rows(segments, answers, answer).tolist() if answer.vector else None
-            parts.append(_chosen_rows(answer, chosen, schema))
+            parts.append(_chosen_rows(scan.segments, answer, chosen, schema))
     if not columns:
         return pd.DataFrame(index=pd.RangeIndex(sum(count for count, _ in parts)))
     return _frame(pa.Table.from_batches([batch for _, batch in parts], schema))
 
 
-def _chosen_rows(answer: NodeRows, chosen: list[bool] | None, schema: Any) -> tuple[int, Any]:
+def _chosen_rows(segments: Segments, answer: NodeRows, chosen: list[bool] | None, schema: Any) -> tuple[int, Any]:
     """The number of rows and their record batch. A superseded value is not converted, because that could fail."""
     columns: list[list[Any]] = [[] for _ in schema]
     end = 0
@@ -128,7 +128,7 @@ def _chosen_rows(answer: NodeRows, chosen: list[bool] | None, schema: Any) -> tu
         if any(wanted):
             for column, values in zip(columns, unpack_columns(page.data), strict=True):
                 column += compress(values, wanted)
-    arrays = [to_array(column, field) for column, field in zip(columns, schema, strict=True)]
+    arrays = list(map(to_array, columns, schema, map(segments.column, schema.names)))
     return end if chosen is None else sum(chosen), pa.record_batch(arrays, schema=schema)
 
 

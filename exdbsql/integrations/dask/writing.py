@@ -21,6 +21,7 @@ from exdbsql.schema.errors import DataError, InterfaceError, ProgrammingError
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.types.type_names import parse_type
 from exdbsql.schema.values.adaptation import adapt_all
+from exdbsql.schema.values.typed_value import TypedValue
 
 _BATCH_ROWS: Final = 1000
 _TASK_ROWS: Final = 100_000
@@ -108,11 +109,19 @@ def _key_text(column: ColumnInfo) -> Callable[[Any], str]:
 
     def text_of(value: Any) -> str:
         stored = kind.parse(value) if type(value) is str else kind.coerce(value)
-        if isinstance(stored, Decimal | float) and isfinite(stored):
-            return str(hash(stored))  # equal numbers have equal hashes, in every process
-        return "" if stored is None else kind.format(stored)
+        return _equal_text(stored, kind.format)
 
     return text_of
+
+
+def _equal_text(value: Any, format_value: Callable[[Any], str] = str) -> str:
+    if isinstance(value, Decimal | float) and isfinite(value):
+        return str(hash(value))  # equal numbers have equal hashes, in every process
+    if isinstance(value, TypedValue):
+        return _equal_text(value.distribution_key())
+    if isinstance(value, tuple | list):
+        return ",".join(map(_equal_text, value))
+    return "" if value is None else format_value(value)
 
 
 def _upsert(segments: Segments, names: Sequence[str]) -> str:

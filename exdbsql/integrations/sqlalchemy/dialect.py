@@ -17,7 +17,7 @@ from sqlalchemy.util import await_only
 
 import exdbsql
 from exdbsql.integrations.sqlalchemy.async_adapter import AsyncAdapter
-from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES
+from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES, load_value
 from exdbsql.integrations.sqlalchemy.inserts import StatementCompiler, as_executemany
 from exdbsql.integrations.sqlalchemy.session_settings import apply_settings
 from exdbsql.integrations.sqlalchemy.table_kinds import DdlCompiler, reflect_kinds
@@ -109,6 +109,7 @@ class Dialect(PGDialect):
 
     def _configure(self, connection: Any) -> None:
         connection.plain_values = True
+        connection.value_loader = load_value
         connection.json_loads = self._json_deserializer
 
     def do_close(self, dbapi_connection: Any) -> None:

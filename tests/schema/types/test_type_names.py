@@ -70,7 +70,7 @@ def test_spellings_have_one_canonical_name_that_reads_back(text: str, canonical:
         ("interval day(3)", "42601", "("),
         ("interval second(-1)", "22023", "precision -1"),
         ("interval(-1)", "22023", "precision -1"),
-        ("time with time zone", "0A000", "time with time zone"),
+        ("bit(0)", "22023", "length for type bit"),
         ("int[x]", "42601", "Expected a size"),
         ("text array[3", "42601", "end of input"),
         ("app.kind", "42704", 'type "app.kind" does not exist'),
