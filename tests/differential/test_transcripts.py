@@ -21,7 +21,9 @@ def outcome(con, statement):
 
 def contents(con):
     tables = [row[0] for row in con.execute("SHOW TABLES")]
-    return [(outcome(con, f"SHOW CREATE TABLE {t}"), set(con.execute(f"SELECT * FROM {t}"))) for t in tables]
+    return [
+        (outcome(con, f"SHOW CREATE TABLE {t}"), sorted(map(repr, con.execute(f"SELECT * FROM {t}")))) for t in tables
+    ]
 
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
