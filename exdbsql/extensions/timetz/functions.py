@@ -6,7 +6,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.engine.query.library.datetime_values import interval_part, overlaps, unit_name
+from exdbsql.engine.query.library.datetime_values import interval_part, overlaps
+from exdbsql.engine.query.runtime.datetimes import unit_name
 from exdbsql.extensions.timetz.types import NAME, SECOND, TimeTz
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
