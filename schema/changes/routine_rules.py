@@ -11,9 +11,11 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.routine_lookup import resolved_type, support_calls, support_functions
 from exdbsql.schema.model.routine_types import (
     COMPATIBLE_POLYMORPHIC,
+    COMPATIBLE_RANGES,
     POLYMORPHIC,
     PSEUDO_TYPES,
     SIMPLE_POLYMORPHIC,
+    SIMPLE_RANGES,
     shown_type,
     user_type_name,
 )
@@ -127,6 +129,7 @@ def _result(routine: Routine, declared: str) -> str:
 def check_polymorphic(routine: Routine, kind: str, what: str = "result") -> None:
     """Raise 42P13 if the arguments do not determine a polymorphic type."""
     names = {
+        **{family: " or ".join(family) for family in (SIMPLE_RANGES, COMPATIBLE_RANGES)},
         SIMPLE_POLYMORPHIC: "anyelement, anyarray, anynonarray, anyenum, anyrange, or anymultirange",
         COMPATIBLE_POLYMORPHIC: "anycompatible, anycompatiblearray, anycompatiblenonarray, anycompatiblerange, or "
         "anycompatiblemultirange",

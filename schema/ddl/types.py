@@ -37,6 +37,8 @@ def read_create_type(reader: TokenReader) -> CreateType:
     following = reader.peek(1)
     if following is not None and following.is_symbol("(") and reader.accept("as"):
         return CreateType(composite_type(name, _read_attributes(reader)))
+    if reader.next_is("as", "range"):
+        raise reader.not_supported("CREATE TYPE ... AS RANGE")
     if not reader.next_is("as", "enum"):
         raise reader.not_supported("a type other than an enum or a composite type")
     reader.accept("as", "enum")

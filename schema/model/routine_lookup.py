@@ -1,6 +1,6 @@
 """Finds the routine that DDL names, and the types of its signature."""
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
@@ -13,8 +13,6 @@ from exdbsql.schema.model.routines import Argument, Routine, RoutineName
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
-
-_POLYMORPHIC_RANGES: Final = ("anyrange", "anymultirange", "anycompatiblerange", "anycompatiblemultirange")
 
 
 def resolved_type(dictionary: "Dictionary", text: str) -> str:
@@ -31,8 +29,6 @@ def resolved_type(dictionary: "Dictionary", text: str) -> str:
             return str(column.type.unconstrained)
         return user_type_text(own.name) + "[]" * (column.domain is None and column.type.is_array)
     if (missing := missing_type(dictionary, text)) is not None:
-        if missing in _POLYMORPHIC_RANGES:
-            raise NotSupportedError(f"the type {missing} is not supported", hint="There are no range types.")
         hint = did_you_mean(missing, (*dictionary.types, *dictionary.tables))
         raise ProgrammingError(f'type "{missing}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
     return text

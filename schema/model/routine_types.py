@@ -9,8 +9,10 @@ from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.types.pseudo_types import OBJECT_IDENTIFIERS
 from exdbsql.schema.types.type_names import is_built_in
 
-SIMPLE_POLYMORPHIC: Final = ("anyelement", "anyarray", "anynonarray", "anyenum")
-COMPATIBLE_POLYMORPHIC: Final = ("anycompatible", "anycompatiblearray", "anycompatiblenonarray")
+SIMPLE_RANGES: Final = ("anyrange", "anymultirange")
+COMPATIBLE_RANGES: Final = ("anycompatiblerange", "anycompatiblemultirange")
+SIMPLE_POLYMORPHIC: Final = ("anyelement", "anyarray", "anynonarray", "anyenum", *SIMPLE_RANGES)
+COMPATIBLE_POLYMORPHIC: Final = ("anycompatible", "anycompatiblearray", "anycompatiblenonarray", *COMPATIBLE_RANGES)
 POLYMORPHIC: Final = SIMPLE_POLYMORPHIC + COMPATIBLE_POLYMORPHIC
 PSEUDO_TYPES: Final = (*POLYMORPHIC, "void", "record", "trigger", "any", "cstring", "internal", "event_trigger")
 UNRESERVED_TYPES: Final = (*PSEUDO_TYPES, "refcursor", *OBJECT_IDENTIFIERS)

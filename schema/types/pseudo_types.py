@@ -22,8 +22,9 @@ REFCURSOR: Final = SqlType("refcursor")
 POLYMORPHIC: Final = {
     name: SqlType(name)
     for name in (
-        *("anyelement", "anyarray", "anynonarray", "anyenum"),
+        *("anyelement", "anyarray", "anynonarray", "anyenum", "anyrange", "anymultirange"),
         *("anycompatible", "anycompatiblearray", "anycompatiblenonarray"),
+        *("anycompatiblerange", "anycompatiblemultirange"),
     )
 }
 _PSEUDO_TYPES: Final = POLYMORPHIC | {

@@ -69,6 +69,8 @@ TYPES: Final = (
     _T("anycompatible", "anycompatible", 5077, 0, 4, "Pip", io_prefix="anycompatible_"),
     _T("anycompatiblearray", "anycompatiblearray", 5078, 0, -1, "Pdx", io_prefix="anycompatiblearray_"),
     _T("anycompatiblenonarray", "anycompatiblenonarray", 5079, 0, 4, "Pip", io_prefix="anycompatiblenonarray_"),
+    *(_T(name, name, oid, 0, -1, "Pdx", io_prefix=f"{name}_") for name, oid in (
+        ("anyrange", 3831), ("anymultirange", 4537), ("anycompatiblerange", 5080), ("anycompatiblemultirange", 4538))),
     _T("trigger", "trigger", 2279, 0, 4, "Pip", io_prefix="trigger_"),
     _T("event_trigger", "event_trigger", 3838, 0, 4, "Pip", io_prefix="event_trigger_"),
     _T("refcursor", "refcursor", 1790, 2201, -1, "Uix", base="text", io_prefix="text",

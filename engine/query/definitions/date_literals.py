@@ -34,6 +34,8 @@ from exdbsql.schema.values import date_style
 from exdbsql.schema.values.array import Array
 
 _TEXTS = array_of(TEXT)
+_RANGES = re.compile(r"[\s{]*+[\[(][^,]*+,.*[\])][\s}]*+", re.DOTALL)
+_BOUND = re.compile(r'[^\[\](){},"]+')
 _TYPE_CLAUSE = re.compile(r"\balter (column )?+\S+ (set data )?type ")
 
 
@@ -159,8 +161,12 @@ def may_have_styled_dates(text: str) -> bool:
 
 
 def _may_be_local_times(value: str) -> bool:
-    """Whether a string is an array of timestamps, and the time zone is not UTC."""
+    """Whether a string is an array of timestamps outside UTC, or an array of ranges with such dates."""
     try:
+        if '"' in value and not _RANGES.fullmatch(value):
+            ranges = [text for text in _TEXTS.parse(value).flat() if text and _RANGES.fullmatch(text)]
+            if ranges:
+                return any(map(_may_be_date, ranges))
         return date_style.current.get().zone is not None and bool(array_of(TIMESTAMPTZ).parse(value))
     except Error:
         return False
@@ -168,6 +174,8 @@ def _may_be_local_times(value: str) -> bool:
 
 def _may_be_date(value: str) -> bool:
     """Whether a string is a date or time in some order, but not in ISO 8601, or depends on the time zone."""
+    if _RANGES.fullmatch(value):
+        return any(map(_may_be_date, _BOUND.findall(value)))
     spellings: dict[str, str] = {}
     for order in {"MDY", date_style.current.get().order}:
         for kind in (TIMESTAMPTZ, TIME):

@@ -9,23 +9,34 @@ from exdbsql.engine.query.functions.conversions import can_convert_implicitly, c
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC, is_polymorphic
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of
 
 
 class Polymorphism(NamedTuple):
-    """The element types of the two families. `element` is None if no argument has a type that says it."""
+    """The element types of the two families. `element` is None if no argument has a type that says it.
+
+    Attributes:
+        has_range: whether an argument says the type for which ``anyrange`` stands.
+        has_compatible_range: the same for ``anycompatiblerange``.
+    """
 
     element: SqlType | None
     compatible: SqlType
+    has_range: bool = False
+    has_compatible_range: bool = False
 
     def actual(self, declared: SqlType) -> SqlType:
         """The type that a declared type stands for."""
         if not is_polymorphic(declared):
             return declared
         element = self.compatible if _is_compatible(declared) else self.element
-        if element is None:
+        has_range = self.has_compatible_range if _is_compatible(declared) else self.has_range
+        if element is None or (_is_range(declared) and not has_range):
             message = "could not determine polymorphic type because input has type unknown"
             raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
+        if _is_range(declared):
+            return _over(_over(element)) if _is_multirange(declared) else _over(element)
         if not _is_array(declared):
             return element
         if element.is_array:
@@ -38,11 +49,16 @@ def polymorphism(declared: Sequence[SqlType], given: Sequence[SqlType | None]) -
     """What the types of the arguments make of the declared ones, or None if they do not agree."""
     same: list[SqlType] = []
     compatible: list[SqlType] = []
+    bounds: dict[bool, list[SqlType]] = {False: [], True: []}
     for kind, t in zip(declared, given, strict=True):
         if t is not None and is_polymorphic(kind):
-            element = t.element if _is_array(kind) else t
+            element = t.element if _is_array(kind) else t.subtype if _is_range(kind) else t
             if element is None:
                 return None
+            if _is_range(kind):
+                if _is_multirange(kind) != _is_multirange(t):
+                    return None
+                bounds[_is_compatible(kind)].append(element)
             (compatible if _is_compatible(kind) else same).append(element.unconstrained)
     try:
         common = common_type(compatible) or TEXT
@@ -56,7 +72,9 @@ def polymorphism(declared: Sequence[SqlType], given: Sequence[SqlType | None]) -
         return None
     if POLYMORPHIC["anycompatiblenonarray"] in declared and common.is_array:
         return None
-    return Polymorphism(first, common) if agree else None
+    if any(t.name != common.name for t in bounds[True]):
+        return None
+    return Polymorphism(first, common, bool(bounds[False]), bool(bounds[True])) if agree else None
 
 
 def element_of(variadic: SqlType) -> SqlType:
@@ -66,6 +84,19 @@ def element_of(variadic: SqlType) -> SqlType:
 
 def _is_compatible(kind: SqlType) -> bool:
     return kind.name.startswith("anycompatible")
+
+
+def _is_range(kind: SqlType) -> bool:
+    return kind.name.endswith("range")
+
+
+def _is_multirange(kind: SqlType) -> bool:
+    return kind.name.endswith("multirange")
+
+
+def _over(subtype: SqlType) -> SqlType:
+    """The range type of a type, or the multirange type of a range type."""
+    return next(SqlType(one.name) for one in TYPES if one.subtype == subtype.name)
 
 
 def _is_array(kind: SqlType) -> bool:

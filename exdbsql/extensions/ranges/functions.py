@@ -4,13 +4,14 @@ Each type has its own overloads. Most templates compare cuts directly; see `valu
 """
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from functools import reduce
 from itertools import product
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.extensions.ranges import values
+from exdbsql.extensions.ranges import OPERATOR_FUNCTIONS, values
 from exdbsql.extensions.ranges.values import RANGES, Extent, Multirange, Range
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError
@@ -81,6 +82,7 @@ def _functions(kind: type[Range]) -> Iterator[Function]:
     for t in (one, many):
         yield from (Function(name, (t,), element, f"{{0}}.{name}", nullable=True) for name in ("lower", "upper"))
         yield from (Function(name, (t,), BOOLEAN, template) for name, template in _PROPERTIES.items())
+    yield from (replace(op, name=OPERATOR_FUNCTIONS[op.name]) for op in _operators(kind) if op.args == (one, one))
     made = (("kind", kind.multirange), ("collect", _collect))
     yield from (Function(name, (one,), many, "kind(({0},))", names=made[:1]) for name in (many.name, "multirange"))
     yield Function(many.name, (one,), many, "collect(kind, {all})", strict=False, variadic=True, names=made)

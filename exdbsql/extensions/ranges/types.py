@@ -10,6 +10,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
+from exdbsql.schema.values import date_style
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened
 
 _OIDS: Final = {
@@ -110,13 +111,16 @@ def _decode_multirange(kind: type[Multirange], data: bytes) -> Multirange:
 
 def _conversions(kind: type[Extent], parse: Any, t: Modifiers) -> Conversions:
     def read(text: str) -> Any:
-        return parse(kind, text)
+        value = parse(kind, text)
+        if (spellings := date_style.current.get().spellings) is not None:
+            spellings[text] = date_style.DEFAULT.run(str, value)
+        return value
 
     def coerce(value: Any) -> Any:
         if type(value) is kind or value is None:
             return value
         if isinstance(value, str):
-            return parse(kind, value)
+            return read(value)
         raise mismatch(t.name, value)
 
     return Conversions(None, None, coerce, read, str)

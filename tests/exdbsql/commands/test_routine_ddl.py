@@ -209,12 +209,10 @@ def test_line_endings_of_a_start_up_schema_do_not_change_a_body(tmp_path):
 @pytest.mark.parametrize(
     "statement",
     [
-        "CREATE FUNCTION f(anyrange) RETURNS int LANGUAGE sql AS 'SELECT 1'",
-        "CREATE FUNCTION f(anycompatiblerange) RETURNS int LANGUAGE sql AS 'SELECT 1'",
         "SET plpgsql.extra_errors = 'too_many_rows'",
         "CREATE FUNCTION f() RETURNS int SET plpgsql.extra_errors = 'all' RETURN 1",
     ],
 )
-def test_range_arguments_and_extra_errors_are_refused(statement):
+def test_extra_errors_are_refused(statement):
     with closing(exdbsql.connect()) as con:
         assert run(con, statement) == "0A000"
