@@ -128,7 +128,7 @@ def _result(routine: Routine, declared: str) -> str:
 
 def check_polymorphic(routine: Routine, kind: str, what: str = "result") -> None:
     """Raise 42P13 if the arguments do not determine a polymorphic type."""
-    names = {
+    names: dict[tuple[str, ...], str] = {
         **{family: " or ".join(family) for family in (SIMPLE_RANGES, COMPATIBLE_RANGES)},
         SIMPLE_POLYMORPHIC: "anyelement, anyarray, anynonarray, anyenum, anyrange, or anymultirange",
         COMPATIBLE_POLYMORPHIC: "anycompatible, anycompatiblearray, anycompatiblenonarray, anycompatiblerange, or "
