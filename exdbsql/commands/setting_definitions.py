@@ -192,7 +192,6 @@ _WITHOUT_EFFECT: Final = {
     "plpgsql.check_asserts": boolean("on"),
     "plpgsql.print_strict_params": boolean("off"),
     "plpgsql.variable_conflict": privileged(enum("error", "error", "use_variable", "use_column")),
-    "default_text_search_config": text("pg_catalog.simple"),
     "default_transaction_deferrable": boolean("off"),
     "escape_string_warning": boolean("on"),
     "row_security": boolean("on"),

@@ -38,7 +38,6 @@ _MISSING: Final[dict[str, str | None]] = {
     "xml": "Use text.",
     "macaddr": "Use text.",
     "point": None,
-    **dict.fromkeys(("tsvector", "tsquery"), "Full-text search is not supported."),
 }
 _ELSEWHERE: Final[dict[str, str]] = {
     "string": "text",

@@ -43,8 +43,6 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
     """Bind a cast to an object identifier type or to an array of one. Return None for any other cast."""
     target = system_type_name(node.type)
     kind, brackets, _ = target.partition("[")
-    if kind in ("regconfig", "regdictionary", "tsquery"):
-        raise binder.context.unsupported(node, "full-text search")
     if kind == "jsonpath" and not brackets:  # Paths are text, and the functions that take them parse them.
         return operators.cast(binder.context, node, binder.bind(node.operand), TEXT)
     if target == "unknown" and isinstance(node.operand, syntax.Null | syntax.String):  # pg_dump writes NULL::unknown.
@@ -164,10 +162,6 @@ def _information_function(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     return replace(_call(binder, node, *SIGNATURES[name]), nullable=True, names=((name, function),))
 
 
-TEXT_SEARCH_FUNCTIONS: Final = (
-    "to_tsvector", "to_tsquery", "plainto_tsquery", "phraseto_tsquery", "websearch_to_tsquery", "ts_rank", "ts_rank_cd",
-    "ts_headline", "setweight",
-)  # fmt: skip
 FORMS: Final[dict[str, Callable[[ExpressionBinder, syntax.Call], Expr]]] = {
     **dict.fromkeys(SIGNATURES, _information_function),
     **{f"to_{kind}": _optional_oid for kind in IDENTIFIER_TYPES},

@@ -26,7 +26,6 @@ from exdbsql.engine.query.binder import (
     variables,
     whole_rows,
 )
-from exdbsql.engine.query.binder import catalog_functions as catalog
 from exdbsql.engine.query.binder import literal_lists as runs
 from exdbsql.engine.query.binder.path_functions import under_search_path
 from exdbsql.engine.query.binder.system_relations import table_oid
@@ -351,8 +350,6 @@ class ExpressionBinder:
     def overloads(self, node: syntax.Expression, name: str) -> Sequence[Function]:
         """The overloads of a function, including user-defined ones."""
         found = [*self.context.functions.get(name, ()), *REGISTRY.functions.get(name, ())]
-        if not found and name in catalog.TEXT_SEARCH_FUNCTIONS:
-            raise self.context.unsupported(node, "full-text search")
         if not found and any(name in manifest.refused for manifest in manifests()):
             raise self.context.unsupported(node, f"the function {name}")
         if not found:

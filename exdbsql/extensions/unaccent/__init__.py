@@ -9,6 +9,5 @@ MANIFEST: Final = Manifest(
     "unaccent",
     "1.1",
     "removal of accents from text",
-    types=("regdictionary",),
     functions=("unaccent",),
 )

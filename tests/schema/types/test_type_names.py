@@ -63,7 +63,6 @@ def test_spellings_have_one_canonical_name_that_reads_back(text: str, canonical:
         ("varchar(0)", "22023", "between 1 and 10485760"),
         ("numeric(1001)", "22023", "between 1 and 1000"),
         ("timestamp(-1)", "22023", "precision -1"),
-        ("tsvector", "0A000", "the type tsvector is not supported"),
         ("serial", "0A000", "the type serial is not supported|only in column definitions"),
         ("interval day to year", "42601", "invalid interval qualifier DAY TO YEAR"),
         ("interval day to", "42601", "an interval field"),

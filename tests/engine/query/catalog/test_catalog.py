@@ -121,9 +121,3 @@ def test_errors(con: Any, sql: str, state: str) -> None:
     with pytest.raises(exdbsql.Error) as caught:
         rows(con, sql)
     assert caught.value.sqlstate == state
-
-
-@pytest.mark.parametrize("call", ["to_tsvector('a')", "'a'::tsquery", "ts_rank('english'::regconfig)"])
-def test_full_text_search_is_refused_by_name(con: Any, call: str) -> None:
-    with pytest.raises(exdbsql.NotSupportedError, match="full-text search"):
-        con.execute(f"SELECT {call}")

@@ -1,0 +1,47 @@
+"""The operator classes of text search. The terms of a vector are its lexemes."""
+
+from typing import Final
+
+from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Prefix, Search, Term, all_of, any_of
+from exdbsql.extensions.text_search.tsquery import NOT, OR, Operand, TsQuery
+from exdbsql.extensions.text_search.tsvector import TsVector
+
+_MAX_DEPTH: Final = 32
+_ALL: Final = all_of(())
+
+
+def _closed(is_any: bool, parts: list[Search], depth: int) -> Search:
+    if depth > _MAX_DEPTH or (is_any and _ALL in parts):
+        return _ALL
+    parts = [part for part in parts if part != _ALL]
+    return parts[0] if len(parts) == 1 else AtLeast(1 if is_any else len(parts), tuple(parts))
+
+
+def _search(query: TsQuery) -> Search:
+    """The rows that may match. The index knows no positions and weights, and cannot search for absence."""
+    stack: list[tuple[bool, list[Search], int]] = []  # chains of OR or of AND, and their depth
+    for node in query.nodes:
+        if isinstance(node, Operand):
+            stack.append((False, [Prefix(node.lexeme) if node.is_prefix else Term(node.lexeme)], 0))
+        elif node == NOT:
+            stack[-1] = False, [], 0
+        else:
+            right, left = (
+                chain if chain[0] == (node == OR) else (node == OR, [_closed(*chain)], chain[2] + 1)
+                for chain in (stack.pop(), stack.pop())
+            )
+            left[1].extend(right[1])
+            stack.append((node == OR, left[1], max(left[2], right[2])))
+    return _closed(*stack[0]) if stack else any_of(())
+
+
+def _lexemes(query: TsQuery) -> set[str]:
+    return {operand.lexeme for operand in query.operands().values()}
+
+
+_SEARCHES: Final = {"@@": _search, "@@@": _search}
+OPERATOR_CLASSES: Final = (
+    OperatorClass("tsvector_ops", "gin", "tsvector", True, TsVector.lexemes, _SEARCHES),
+    OperatorClass("tsvector_ops", "gist", "tsvector", True, TsVector.lexemes, _SEARCHES),
+    OperatorClass("tsquery_ops", "gist", "tsquery", True, _lexemes, {"@>": lambda q: all_of(map(Term, _lexemes(q)))}),
+)
