@@ -5,13 +5,15 @@ number. Any other key is given a number, which is reused after its removal.
 
 One thread at a time may change the entries, and any thread may read them (:mod:`.term_search`). Each change of a list
 is one atomic call, and an array never becomes empty.
+
+A function that is wrongly declared IMMUTABLE may give other terms at removal. That leaves stale numbers, but never fails.
 """
 
 from array import array
-from bisect import bisect_left, insort
+from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
-from itertools import chain, filterfalse
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence, Sized
+from itertools import filterfalse
 from math import frexp, inf, ldexp
 from sys import maxsize
 from typing import Any, Final
@@ -24,8 +26,6 @@ from exdbsql.engine.mvcc.versions import Key
 Terms = Callable[[Any], Iterable[Hashable]]
 
 _FIRST_GIVEN: Final = 1 << 31
-_FEW: Final = 16
-"""More changes inside one array are cheaper as a copy."""
 
 _POSTING_BYTES: Final = 4
 _TERM_BYTES: Final = 90
@@ -33,6 +33,11 @@ _ARRAY_BYTES: Final = 96
 _SPAN_BYTES: Final = 170
 _GIVEN_BYTES: Final = 90
 _LONGEST: Final = 1e300
+
+
+def _are_few(numbers: list[int], found: Sized) -> bool:
+    """Whether changes in place, which shift the rest of an array, cost less than a copy that reads each number."""
+    return len(numbers) < min(len(found) // 8, 2000)
 
 
 def _span_entry(span: Span) -> tuple[float, float, Span]:
@@ -89,19 +94,21 @@ class TermLists:
                     lists[term] = number
                     new.append(term)
                 elif type(found) is int:
-                    lists[term] = array("I", (found, number) if found < number else (number, found))
-                    self._arrays += 1
+                    if found != number:
+                        lists[term] = array("I", (found, number) if found < number else (number, found))
+                        self._arrays += 1
                 elif found[-1] < number:
                     found.append(number)
                 else:
                     inside[term].append(number)
         for term, numbers in inside.items():
             found = lists[term]
-            if len(numbers) > _FEW and len(numbers) * _FEW**3 > len(found):
-                lists[term] = array("I", sorted(chain(found, numbers)))
-            else:
+            if _are_few(numbers, found):
                 for number in numbers:
-                    insort(found, number)
+                    if found[(at := bisect_right(found, number)) - 1] != number:
+                        found.insert(at, number)
+            else:
+                lists[term] = array("I", sorted({*found, *numbers}))
         if new and self._has_order:
             strings, spans = _ordered(new)
             self._lengths.update([entry[0] for entry in spans])
@@ -118,18 +125,19 @@ class TermLists:
                 by_term[term].append(number)
         for term, numbers in by_term.items():
             found = lists.get(term)
-            if type(found) is array and len(found) > len(numbers):
-                if len(numbers) > _FEW and len(numbers) * _FEW**3 > len(found):
-                    found = lists[term] = array("I", filterfalse(set(numbers).__contains__, found))
-                else:
-                    for number in numbers:
-                        del found[bisect_left(found, number)]
-                if len(found) == 1:
-                    lists[term] = found[0]
-                    self._arrays -= 1
+            if type(found) is array and len(found) > len(numbers) + 1 and _are_few(numbers, found):
+                for number in numbers:
+                    if found[at := bisect_right(found, number) - 1] == number:
+                        del found[at]
             elif found is not None:
-                self._arrays -= type(lists.pop(term)) is array
-                unused.append(term)
+                self._arrays -= type(found) is array
+                kept = array("I", filterfalse(set(numbers).__contains__, found if type(found) is array else (found,)))
+                if kept:
+                    lists[term] = kept if len(kept) > 1 else kept[0]
+                    self._arrays += len(kept) > 1
+                else:
+                    del lists[term]
+                    unused.append(term)
         if unused and self._has_order:
             strings, spans = _ordered(unused)
             self._strings.remove_sorted(strings)

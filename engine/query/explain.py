@@ -11,6 +11,7 @@ from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.query.ir.expressions import (
     Accumulator,
     Call,
@@ -60,6 +61,7 @@ from exdbsql.engine.query.ir.plan import (
     RangeAccess,
     Recursive,
     Scan,
+    SearchAccess,
     SeekAccess,
     SetOperation,
     Sort,
@@ -207,6 +209,8 @@ class _Printer:
                 columns = self.dictionary.tables[plan.table].columns
                 names = [columns[i].name for i in access.columns]
                 return f"Hash Scan on {name}", [f"Hash Cond: {_conditions(names, access.key, ())}", filters], []
+            case SearchAccess():
+                return f"Bitmap Heap Scan on {name}", [filters, *self._searches(plan.table, access)], []
             case PointAccess():
                 index, columns_of_key = self._index(plan.table, None)
                 cond = _conditions(columns_of_key, access.key, ())
@@ -220,6 +224,15 @@ class _Printer:
         backward = " Backward" if isinstance(access, RangeAccess) and access.reverse else ""
         label = f"Index Scan{backward} using {index} on {name}"
         return label, [f"Index Cond: {cond}" if cond else "", filters], []
+
+    def _searches(self, table: str, access: SearchAccess) -> list[str]:
+        """The lines of the index scans below a heap scan."""
+        operands, scans = iter(access.operands), []
+        for name, probes in access.branches:
+            index, parts = self._index(table, name.removesuffix(COMPANION))
+            cond = " AND ".join(f"({parts[at]} {operator} {show(next(operands))})" for at, operator in probes)
+            scans += _below([f"Bitmap Index Scan on {index}", f"  Index Cond: {cond}"], 0)
+        return scans if len(access.branches) == 1 else _below(["BitmapOr", *(f"  {line}" for line in scans)], 0)
 
     def _index(self, table: str, index: str | None) -> tuple[str, list[str]]:
         """An index's name, and what its key is made of."""

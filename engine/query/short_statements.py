@@ -40,12 +40,14 @@ from exdbsql.engine.query.ir.plan import (
     Project,
     RangeAccess,
     Scan,
+    SearchAccess,
     SeekAccess,
     Sort,
     Values,
     walk,
 )
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update
+from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.index_conditions import is_null_value
 from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.model.dictionary import Dictionary
@@ -120,18 +122,22 @@ def is_index_read(bound: BoundStatement) -> bool:
     """Whether a query reads one index range, does a bounded amount of work for each row, and never blocks."""
     if bound.tables or bound.change is not None or bound.query is None:
         return False
-    ranges = 0
+    ranges, searched = 0, set()
     for part in walk(bound.query):
         match part:
             case Scan(access=SeekAccess() | RangeAccess() | ListAccess()):
                 ranges += 1
+            case Scan(access=SearchAccess(operands=operands), filters=filters):
+                ranges += 1
+                served = tuple(one for one in filters if not set(operands).isdisjoint(walk(one)))
+                searched = {one.name for one in walk(served) if isinstance(one, Call) and gives_the_same(one)}
             case Scan(access=PointAccess()) | Join():
                 pass
             case Limit(locks=locks) if any(lock.option for lock in locks):
                 return False
             case Plan() if not isinstance(part, _PLANS):
                 return False
-    return ranges <= 1 and _is_quick(bound.query)
+    return ranges <= 1 and _is_quick(bound.query, calls=_CALLS | searched)
 
 
 def _has_few_rows(parts: Any, dictionary: Dictionary) -> bool:
@@ -159,7 +165,7 @@ def _is_unique(dictionary: Dictionary, table: str, index: str) -> bool:
     return any(other.name == index and other.unique for other in dictionary.indexes_of(table))
 
 
-def _is_quick(parts: Any, sequences: Dictionary | None = None) -> bool:
+def _is_quick(parts: Any, sequences: Dictionary | None = None, calls: frozenset[str] = _CALLS) -> bool:
     """Whether the expressions take little time. They may call nextval for the sequences of the given dictionary."""
     for part in walk(parts):
         if isinstance(part, Call):
@@ -167,7 +173,7 @@ def _is_quick(parts: Any, sequences: Dictionary | None = None) -> bool:
                 return False
             if (
                 not part.is_quick
-                and part.name not in _CALLS
+                and part.name not in calls
                 and (sequences is None or _sequence_of(part, sequences) is None)
             ):
                 return False

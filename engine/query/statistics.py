@@ -22,11 +22,14 @@ from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
+from exdbsql.engine.mvcc.inverted_index import COMPANION, InvertedIndex
+from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.mvcc.scan_cache import kept_rows
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.filter_function import Unpredictable, compile_filters
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, Param
 from exdbsql.engine.query.ir.plan import Scan, used_rels, walk
+from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
@@ -78,6 +81,17 @@ class DatabaseStatistics:
                 if index.bound is None:
                     index.bound = bound_index(dictionary.tables[name], definition, dictionary)
                 found.append((definition, index.bound))
+        return found
+
+    def inverted_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex, Sequence[OperatorClass]]]:
+        """The inverted indexes of a table, with the operator class of each key part."""
+        dictionary, found = self.database.dictionary, []
+        for index in self.database.tables[name].indexes.values():
+            if isinstance(index, InvertedIndex) and index.name.removesuffix(COMPANION) in dictionary.indexes:
+                definition = IndexDef(index.name, name, index.definition, where=index.where)
+                if index.bound is None:
+                    index.bound = bound_index(dictionary.tables[name], definition, dictionary)
+                found.append((definition, index.bound, index.classes))
         return found
 
     def entries(self, name: str, index: str) -> float:
@@ -160,6 +174,8 @@ class DatabaseStatistics:
             equal = _equal_column(condition, scan.rel)
             if equal is not None and self._has_index(scan.table, equal):
                 share /= self.distinct(scan.table, equal)
+            elif is_searchable(scan, condition, self):
+                share *= self._share_of_search(scan, condition)
             elif self._is_testable(condition, scan.rel):
                 testable.append(condition)
             elif equal is not None:
@@ -169,6 +185,13 @@ class DatabaseStatistics:
             else:
                 share *= _DEFAULT_SHARE
         return share * self._tested(scan, testable)
+
+    def _share_of_search(self, scan: Scan, condition: Expr) -> float:
+        size = len(self._sample(scan.table))
+        if size < _SMALL_TABLE or not self._is_testable(condition, scan.rel):
+            return SEARCH_SHARE
+        share = self._tested(scan, [condition])
+        return share if share * size > 1.5 and share != _DEFAULT_SHARE else SEARCH_SHARE
 
     def _has_index(self, name: str, position: int) -> bool:
         store = self.database.tables[name]

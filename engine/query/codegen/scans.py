@@ -17,6 +17,7 @@ from exdbsql.engine.query.ir.plan import (
     PointAccess,
     RangeAccess,
     Scan,
+    SearchAccess,
     SeekAccess,
     used_rels,
     walk,
@@ -24,6 +25,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.index_order import leading_scan
 from exdbsql.engine.query.runtime.scans import count_in_index, filtered, filtered_by_key, scan_lazily
+from exdbsql.engine.query.runtime.searches import Searcher
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
@@ -223,6 +225,10 @@ class ScanCompiler:
                 code = self._listed(plan, access, compiler, items=items)
             case RangeAccess() as access:
                 code = self._range(plan, access, compiler, demand, items=items)
+            case SearchAccess() as access:
+                searcher = Searcher(self.module.database.table(plan.table), access.branches, bool(demand.count), items)
+                operands = ", ".join(map(compiler.value, access.operands))
+                code = f"{self.module.bind('search', searcher.rows)}({self.module.reader}, txn, {operands})"
             case access:
                 raise AssertionError(access)
         return self.streams.iterable(code, access, frame)

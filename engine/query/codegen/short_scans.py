@@ -9,7 +9,7 @@ from typing import Any
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
-from exdbsql.engine.query.ir.plan import Plan, PointAccess, RangeAccess, Scan, used_rels
+from exdbsql.engine.query.ir.plan import Plan, PointAccess, RangeAccess, Scan, SeekAccess, used_rels
 from exdbsql.engine.txn.short_scan import SHORT_RANGE, count_short, read_short, row_getter, seek_short
 
 
@@ -69,7 +69,7 @@ class ShortScanCompiler(ScanCompiler):
             bounds = f"{found.stop}, {found.start}" if reverse else f"{found.start}, {found.stop}"
             read, where = bind("read_short", read_short), f"{found.prefix}, {bounds}, {reverse}"
         else:
-            assert access is not None
+            assert isinstance(access, SeekAccess)
             read, where = bind("seek_short", seek_short), key_of(access.key, compiler)
         rows = frame.assign("rows", f"{read}({bind('index', found.index)}, {where}, {count}, snapshot, own)")
         self._give_up_if([f"{rows} is None", *([] if demand.count else [f"len({rows}) == {count}"])], frame)

@@ -92,7 +92,19 @@ class HashAccess:
     key: tuple[Expr, ...]
 
 
-Access = PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess
+@dataclass(frozen=True, slots=True)
+class SearchAccess:
+    """At least the rows that match all probes of some branch. The scan's filters decide.
+
+    A branch is an inverted index with its probes. A probe is the position of a key part and an operator of its class.
+    `operands` has one value for each probe.
+    """
+
+    branches: tuple[tuple[str, tuple[tuple[int, str], ...]], ...]
+    operands: tuple[Expr, ...]
+
+
+Access = PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess | SearchAccess
 
 
 @dataclass(frozen=True, slots=True)
@@ -586,7 +598,7 @@ CHILD_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     for cls in [
         *_all_classes(Plan),
         *_all_classes(Expr),
-        *(PointAccess, SeekAccess, ListAccess, RangeAccess, HashAccess, SortKey, AggregateCall),
+        *(PointAccess, SeekAccess, ListAccess, RangeAccess, HashAccess, SearchAccess, SortKey, AggregateCall),
         *(WindowCall, WindowSpec, WindowFrame, FrameBound),
     ]
 }

@@ -1,4 +1,4 @@
-"""Chooses a scan's access path: key lookup, index lookup, range, hash table or full scan.
+"""Chooses a scan's access path: key lookup, index lookup, range, search, hash table or full scan.
 
 The leading key parts of each candidate index are matched with equalities and value lists (IN, = ANY). The next part is
 matched with bounds and LIKE patterns. The cheapest path wins, and the conditions that it guarantees are removed from
@@ -23,6 +23,7 @@ from exdbsql.engine.query.ir.plan import (
     PointAccess,
     RangeAccess,
     Scan,
+    SearchAccess,
     SeekAccess,
     provided_rels,
     used_rels,
@@ -32,6 +33,7 @@ from exdbsql.engine.query.rules.candidate_indexes import Candidate, candidate_in
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.estimates import rows_of_join_sides
 from exdbsql.engine.query.rules.index_conditions import Conditions, OneOf, is_null_value
+from exdbsql.engine.query.rules.index_searches import IndexSearch, searches
 from exdbsql.engine.query.rules.join_keys import split_equality
 
 SOME_ROWS: Final = 1000
@@ -95,6 +97,8 @@ class Path:
             return join_costs.GET
         if isinstance(self.access, RangeAccess):
             return self.lookups * join_costs.RANGE + self.rows * join_costs.SEEK_ROW
+        if isinstance(self.access, SearchAccess):
+            return self.lookups * join_costs.SEARCH + self.rows * join_costs.SEEK_ROW
         if self.candidate.name is None:
             return self.lookups * join_costs.GET
         return self.lookups * join_costs.SEEK + self.rows * join_costs.SEEK_ROW
@@ -136,7 +140,15 @@ def best_path(scan: Scan, conditions: Conditions, statistics: Statistics) -> Pat
         for path in paths
         if not (path.has_lists or path.is_whole_index) or used_rels(path.access) or path.cost < everything
     ]
+    paths += [search_path(search, scan, statistics) for search in searches(scan, statistics)]
     return min(paths, key=lambda path: (path.cost, -len(path.used), -path.candidate.restrictions), default=None)
+
+
+def search_path(search: IndexSearch, scan: Scan, statistics: Statistics) -> Path:
+    """The estimates for a search in inverted indexes."""
+    share = statistics.share(replace(scan, filters=(*search.used, *search.candidate.predicate)))
+    rows = max(SOME_ROWS, statistics.row_count(scan.table)) * share
+    return Path(search.access, frozenset(), frozenset(search.used), rows, len(search.access.branches), search.candidate)
 
 
 def path_by(candidate: Candidate, scan: Scan, conditions: Conditions, statistics: Statistics) -> Path | None:
@@ -210,11 +222,17 @@ def _estimated(
 def _index_join(join: Join, rows: Rows, statistics: Statistics) -> Join:
     """A join whose right side is a table with an index on the join's columns: look up row by row, if the left is small."""
     right = join.right
-    if join.kind == "full" or not isinstance(right, Scan) or right.access is not None or isinstance(join.left, Derived):
+    if join.kind == "full" or not isinstance(right, Scan) or right.access is not None:
         return join
     left_rels = provided_rels(join.left)
     equal = [c for c in join.conditions if split_equality(c, left_rels, frozenset((right.rel,)))]
-    if not equal:
+    if statistics.inverted_indexes(right.table):
+        probe = replace(right, filters=(*right.filters, *join.conditions))
+        path = best_path(probe, Conditions.of(probe, statistics), statistics)
+        is_search = path is not None and isinstance(path.access, SearchAccess) and used_rels(path.access) & left_rels
+        if path is not None and is_search and (not equal or _is_cheaper(join, right, path, rows, statistics)):
+            return replace(join, right=replace(right, access=path.access))
+    if not equal or isinstance(join.left, Derived):
         return join
     probe = replace(right, filters=(*right.filters, *equal))
     path = best_path(probe, Conditions.of(probe, statistics), statistics)

@@ -81,7 +81,7 @@ def candidate_indexes(scan: Scan, statistics: Statistics, filters: Iterable[Expr
         if index.is_plain:
             yield _plain(index, table, scan.rel)
     for index, bound in statistics.computed_indexes(scan.table):
-        found = _computed(index, bound, scan, tuple(filters), statistics)
+        found = computed_candidate(index, bound, scan, tuple(filters), statistics)
         if found is not None:
             yield found
 
@@ -102,7 +102,7 @@ def share_held(candidate: Candidate, scan: Scan, statistics: Statistics) -> floa
     return statistics.share(replace(scan, filters=candidate.predicate))
 
 
-def _computed(
+def computed_candidate(
     index: IndexDef, bound: BoundIndex, scan: Scan, filters: tuple[Expr, ...], statistics: Statistics
 ) -> Candidate | None:
     """A partial index, or one over expressions; None where the filters do not imply its condition."""

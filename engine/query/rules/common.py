@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, Protocol, TypeAlias
 
+from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS, HOLDERS, Plan, Scan
@@ -27,6 +28,9 @@ class Statistics(Protocol):
 
     def computed_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex]]:
         """The partial indexes of a table and those over expressions."""
+
+    def inverted_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex, Sequence[OperatorClass]]]:
+        """The inverted indexes of a table, with the operator class of each key part."""
 
     def entries(self, name: str, index: str) -> float:
         """Estimate the distinct keys of an index. The estimate for a small table allows for growth."""

@@ -9,13 +9,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from exdbsql.engine.query.ir.expressions import Column, Compare, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Expr
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Cut,
     Derived,
     Distinct,
     Filter,
+    FunctionScan,
     Join,
     Limit,
     ParamRows,
@@ -30,6 +31,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.schema.base.recursion import recursive
 
 OTHER_ROWS = 1000.0
@@ -56,7 +58,7 @@ def _rows(plan: Plan, statistics: Statistics) -> float:
             return rows if plan.kind == "inner" else max(rows, estimate(left, statistics))
         case Derived(plan=inner) | Project(child=inner) | Sort(child=inner) | Cut(child=inner):
             return estimate(inner, statistics)
-        case Aggregate(keys=()):
+        case Aggregate(keys=()) | FunctionScan(calls=(Call(template="[({0},)]"),)):  # The function is a scalar one.
             return 1.0
         case Aggregate(child=child) | Distinct(child=child):
             return estimate(child, statistics) / 3
@@ -123,7 +125,8 @@ def share_of(conditions: Iterable[Expr], scans: dict[int, Scan], statistics: Sta
                 continue
             share *= 0.1 if used_rels(condition) else OTHER_SHARE
         else:
-            share *= OTHER_SHARE
+            joined = (scans[rel] for rel in used_rels(condition) if rel in scans)
+            share *= SEARCH_SHARE if any(is_searchable(scan, condition, statistics) for scan in joined) else OTHER_SHARE
     for equalities in pairs.values():
         share *= _equal_share(equalities, scans, statistics)
     return share

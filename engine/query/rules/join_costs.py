@@ -24,6 +24,7 @@ GET: Final = 9.0
 SEEK: Final = 15.0
 SEEK_ROW: Final = 10.0
 RANGE: Final = 150.0
+SEARCH: Final = 400.0
 
 
 def stream(plan: Plan, rows: float, statistics: Statistics) -> float:

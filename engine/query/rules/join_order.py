@@ -22,6 +22,7 @@ from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.equal_columns import Condition, with_implied
 from exdbsql.engine.query.rules.estimates import covers_unique_key, estimate, scans_by_rel, share_of
+from exdbsql.engine.query.rules.index_searches import is_searchable
 from exdbsql.engine.query.rules.pushdown import push
 
 MOST_WEIGHED: Final = 8
@@ -204,8 +205,17 @@ class _Links:
             )
             if found is not None and isinstance(right.plan, Scan):
                 cost = min(cost, join_costs.by_index(left.rows, right.plan, found, unique=unique))
+        if isinstance(right.plan, Scan) and self._can_search(left, right.plan):
+            cost = min(cost, left.rows * join_costs.SEARCH + rows * join_costs.SEEK_ROW)
         cost += left.cost + rows * join_costs.JOINED
         return _Part(Join("inner", left.plan, right.plan, ()), left.rels | right.rels, rows, cost)
+
+    def _can_search(self, left: _Part, right: Scan) -> bool:
+        """Whether an inverted index finds the partners of each left row."""
+        return bool(self.statistics.inverted_indexes(right.table)) and any(
+            is_searchable(right, condition, self.statistics)
+            for condition, _ in self.joining(left.rels, frozenset((right.rel,)))
+        )
 
 
 def _weighed(parts: list[_Part], links: _Links) -> Plan:

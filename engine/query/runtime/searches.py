@@ -1,0 +1,58 @@
+"""Runs the search of a scan in inverted indexes."""
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.inverted_index import InvertedIndex
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.runtime.scans import scan_lazily
+from exdbsql.engine.txn.inverted_scan import Branch
+from exdbsql.engine.txn.reads import Reads
+
+_FEW_ROWS: Final = 1000
+_SHARE: Final = 2
+_SHARE_UNDER_LIMIT: Final = 50
+"""A scan of the table is faster if more than one row in this many may match."""
+
+
+class Searcher:
+    """The search of one `SearchAccess`. `is_limited` says that a few first rows probably suffice."""
+
+    __slots__ = ("_branches", "_is_limited", "_store", "_with_keys")
+
+    def __init__(
+        self,
+        store: TableStore,
+        branches: Iterable[tuple[str, Sequence[tuple[int, str]]]],
+        is_limited: bool,
+        with_keys: bool,
+    ) -> None:
+        self._store, self._is_limited, self._with_keys = store, is_limited, with_keys
+        self._branches = []
+        for name, probes in branches:
+            index = store.indexes[name]
+            assert isinstance(index, InvertedIndex)
+            classes = index.classes
+            self._branches.append(
+                (index, [(at, classes[at].searches[op], classes[at].settings.get(op)) for at, op in probes])
+            )
+
+    def rows(self, reader: Reads, txn: Any, *operands: Any) -> Iterable[Any]:
+        """Return rows, or items, that include all matches. `txn` supplies the settings."""
+        store, given = self._store, iter(operands)
+        branches: list[Branch] = []
+        for index, probes in self._branches:
+            conditions = [
+                (at, search(operand) if setting is None else search(operand, setting.value(txn)))
+                for (at, search, setting), operand in zip(probes, given, strict=False)
+                if operand is not None
+            ]
+            if len(conditions) == len(probes):
+                branches.append((index, conditions))
+        most = _FEW_ROWS + len(store.rows) // (_SHARE_UNDER_LIMIT if self._is_limited else _SHARE)
+        found = reader.search(store, branches, most, self._with_keys)
+        if found is not None:
+            return found
+        if self._with_keys:
+            return reader.items(store)
+        return scan_lazily(reader, store) if self._is_limited and reader is txn else reader.scan(store)
