@@ -73,7 +73,7 @@ class TermLists:
             start = (length, float(low) - length if length < inf else -inf)
             stop = (length, float(high), (inf, inf))
             entries = self._spans.batch((start, False), (stop, True), False, maxsize, True)
-            found += [span for _, _, span in entries if span[1] >= low]
+            found += [span for _, _, span in entries if span[1] >= low and span[0] <= high]
         return found
 
     def size(self) -> int:

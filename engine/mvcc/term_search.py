@@ -102,7 +102,7 @@ def _in_enough(hits: Counter[int], parts: Sequence[_Node], count: int) -> set[in
     found = set(hits)
     for needed, part in enumerate(parts, count - len(parts) + 1):
         hits.update(_within(found, part))
-        if needed > 1:
+        if needed > 0:
             found = {number for number in found if hits[number] >= needed}
     return found
 

@@ -20,7 +20,7 @@ from exdbsql.database.database import Database
 from exdbsql.database.script_reader import ScriptReader
 from exdbsql.engine.compat.rules import LEVEL_1_RULES
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.alterations import single_steps
+from exdbsql.engine.ddl.alterations import check_expressions, single_steps
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query.definitions.date_literals import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.txn.sequences import restarted_by
@@ -87,8 +87,21 @@ def _load(text: str, source: str | Path, overrides: Overrides | None) -> Diction
     else:
         with Database(STARTUP_DATABASE, Engine(Dictionary())) as database:
             _Script(database.open_session(), text, overrides).run()
-            seed, dictionary = Seed.of(database.engine), database.dictionary
+            seed, dictionary = Seed.of(database.engine), _as_at_level_1(database.dictionary)
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
+
+
+def _as_at_level_1(dictionary: Dictionary) -> Dictionary:
+    """Drop the methods of the indexes if feature level 1 has everything else."""
+    indexes = dictionary.indexes
+    for name, index in dictionary.indexes.items():
+        if index.method != "btree":
+            indexes = indexes.set(name, index.as_btree())
+    if indexes is not dictionary.indexes:
+        with suppress(Error), overriding(LEVEL_1_RULES):
+            check_expressions(Dictionary(), Dictionary().with_all(parse_ddl(dictionary.to_sql())))
+            return replace(dictionary, indexes=indexes)
+    return dictionary
 
 
 def _plain_definitions(text: str, source: str | Path) -> Dictionary | None:

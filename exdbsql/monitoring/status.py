@@ -133,7 +133,8 @@ def estimated_bytes(store: TableStore) -> int:
         row_bytes = sum(map(row_size_function(store.definition), sample)) / len(sample)
     except (IndexError, TypeError, AttributeError):  # ALTER TABLE is changing the columns
         return 0
-    return round(len(rows) * (row_bytes + KEY_ENTRY_BYTES * (len(store.indexes) - len(store.definition.uniques))))
+    indexes_bytes = sum(index.size() for index in list(store.indexes.values()))
+    return round(len(rows) * (row_bytes - KEY_ENTRY_BYTES * len(store.definition.uniques))) + indexes_bytes
 
 
 def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:

@@ -49,12 +49,17 @@ def differences(mine: Definitions, theirs: Definitions, sides: Sides) -> list[st
     return [
         *_compare(mine.types, theirs.types, "type {}", sides, _printed(create_type_sql)),
         *_compare(mine.tables, theirs.tables, "table {}", sides, _table_differences),
-        *_compare(mine.indexes, theirs.indexes, "index {}", sides, _printed(create_index_sql)),
+        *_compare(_indexes(mine), _indexes(theirs), "index {}", sides, _printed(create_index_sql)),
         *_compare(mine.sequences, theirs.sequences, "sequence {}", sides, _printed(_sequence)),
         *_compare(mine.views, theirs.views, "view {}", sides, _printed(create_view_sql)),
         *_compare(_comments(mine), _comments(theirs), "comment on {}", sides, _printed(repr)),
         *_compare(_code(mine), _code(theirs), "{}", sides, _printed(str)),
     ]
+
+
+def _indexes(definitions: Definitions) -> dict[str, IndexDef]:
+    """A start-up schema may have lost the methods of its indexes, and they change no result."""
+    return {name: index.as_btree() for name, index in definitions.indexes.items()}
 
 
 def _compare(

@@ -3,6 +3,7 @@
 from typing import Any
 
 from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
 
 
@@ -18,7 +19,10 @@ def index_bytes(transaction: Any, table: str, index: str | None = None) -> int:
     store = transaction.table(table)
     rows, key = list(transaction.rows(store)), store.definition.primary_key
     entries = len(rows) if key is not None and index in (None, key.name) else 0
+    postings: int = 0
     for one in store.indexes.values():
-        if index in (None, one.name) and (key is None or one.name != key.name):
+        if one.is_inverted:
+            postings += one.size() if index in (None, one.name.removesuffix(COMPANION)) else 0
+        elif index in (None, one.name) and (key is None or one.name != key.name):
             entries += len(rows) if one.where is None else sum(one.value_of(row) is not OUTSIDE for row in rows)
-    return entries * KEY_ENTRY_BYTES
+    return entries * KEY_ENTRY_BYTES + postings

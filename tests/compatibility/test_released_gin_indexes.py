@@ -1,0 +1,64 @@
+"""The release of feature level 1 stored GIN indexes as btree indexes. These serve searches now, and all nodes agree on their definitions."""
+
+import pytest
+import released
+
+import exdbsql
+
+SCHEMA = """
+CREATE TABLE t (id integer PRIMARY KEY, name text, tags text[], doc jsonb);
+CREATE INDEX by_doc ON t USING gin (doc jsonb_path_ops) WITH (fastupdate = off);
+CREATE INDEX by_tags ON t USING gin (tags);
+CREATE INDEX by_name ON t USING gin (name gin_trgm_ops);
+"""
+ROWS = """INSERT INTO t VALUES (1, 'x', '{a,b}', '{"k": [1]}'), (2, 'y', '{b}', '{"k": [2]}');"""
+STORE = """
+from pathlib import Path
+from exdbsql.engine.durability.storage import Storage
+with exdbsql.connect(sys.argv[1]) as connection:
+    connection.autocommit = True
+    for statement in sys.argv[3].split(";")[:-1]:
+        connection.execute(statement)
+if sys.argv[2] == "checkpoint":
+    storage = Storage.open(Path(sys.argv[1]))
+    storage.write_checkpoint()
+    storage.close()
+"""
+SERVED = {
+    """doc @> '{"k": [1]}'""": "Bitmap Index Scan on by_doc",
+    """doc = '{"k": [1]}'""": "Index Scan using by_doc",
+    "tags && '{a}'": "Bitmap Index Scan on by_tags",
+    "name = 'x'": "Index Scan using by_name",
+}
+
+
+def check(connection, served):
+    for condition, path in served.items():
+        assert path in str(connection.execute(f"EXPLAIN SELECT id FROM t WHERE {condition}").fetchall())
+        assert connection.execute(f"SELECT id FROM t WHERE {condition}").fetchall() == [(1,)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("source", ["checkpoint", "log"])
+def test_stored_indexes_gain_searches(tmp_path, source):
+    released.run(STORE, tmp_path, source, SCHEMA + ROWS, commit=released.LEVEL_1_COMMIT)
+    with exdbsql.connect(str(tmp_path)) as connection:
+        check(connection, SERVED)
+
+
+@pytest.mark.slow
+def test_a_start_up_schema_keeps_its_digest():
+    code = "print(*(exdbsql.load_dictionary(text).digest() for text in sys.argv[1:]))"
+    scripts = [SCHEMA, SCHEMA + ROWS]
+    digests = released.run(code, *scripts, commit=released.LEVEL_1_COMMIT).split()
+    assert [exdbsql.load_dictionary(text).digest() for text in scripts] == digests
+
+
+@pytest.mark.soak
+def test_a_mixed_cluster_agrees_on_the_definitions(tmp_path):
+    with released.running(tmp_path, SCHEMA, upgraded={2}) as cluster:
+        old, new = cluster.connect_consistent(0), cluster.connect_consistent(2)
+        new.execute("CREATE INDEX by_k ON t USING gin ((doc -> 'k'))")
+        old.execute(ROWS)
+        check(new, SERVED | {"doc -> 'k' @> '1'": "Bitmap Index Scan on by_k"})
+        assert new.execute("SHOW CREATE TABLE t").fetchall() == old.execute("SHOW CREATE TABLE t").fetchall()
