@@ -17,7 +17,7 @@ count towards the memory limit, are cached only if they fit, and are evicted whe
 """
 
 from array import array
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from math import isnan
 from operator import itemgetter
@@ -41,6 +41,7 @@ MOST_CHANGES: Final = 256
 _LONG: Final = 2000
 """Shorter lists are made anew sooner than the places of changed rows are found."""
 
+_MOST_DERIVED: Final = 8
 _POINTER: Final = 8
 _NUMBER: Final = 32
 
@@ -55,9 +56,11 @@ class ScanCache:
         lists: by column position, the number of steps applied and the list.
         read_once: the positions of columns whose numbers have not been copied yet.
         fixed: by column position, a numeric list, its scaled integers, and whether conversion was attempted.
+        derived: caches that are valid at every version (see `derived`). Each has a method ``size``.
+        unnoted: the row changes since the last use of `derived` that were too many to record.
     """
 
-    __slots__ = ("fixed", "keys", "lists", "read_once", "steps", "version")
+    __slots__ = ("derived", "fixed", "keys", "lists", "read_once", "steps", "unnoted", "version")
 
     def __init__(self, version: int, keys: list[Key] | None, steps: tuple[Step, ...] = ()) -> None:
         self.version = version
@@ -66,6 +69,8 @@ class ScanCache:
         self.read_once: dict[int, bool] = {}
         self.lists: dict[int, tuple[int, list[Any]]] = {}
         self.fixed: dict[int, tuple[list[Any], list[int] | None, bool]] = {}
+        self.derived: dict[Hashable, Any] = {}
+        self.unnoted = 0
 
     def size(self) -> int:
         """Estimated bytes that the lists take."""
@@ -73,7 +78,8 @@ class ScanCache:
         numbers = sum(len(values) for _, values in lists if values and type(values[0]) in (int, float))
         kept = sum(len(values) for _, values in lists) + len(self.keys or ())
         fixed = sum(len(made) for _, made, _ in list(self.fixed.values()) if made is not None)
-        return kept * _POINTER + numbers * (_NUMBER - _POINTER) + fixed * BYTES
+        others = sum(cache.size() for cache in list(self.derived.values()))
+        return kept * _POINTER + numbers * (_NUMBER - _POINTER) + fixed * BYTES + others
 
 
 # what commits call, under the commit lock and before they publish
@@ -86,7 +92,7 @@ def note_change(store: "TableStore", version: int, key: Key, is_new: bool, row: 
         scans = store.scans
         kept = [] if scans is None else [change for change in changes if change[0] > scans.version]
         if scans is None or len(kept) >= MOST_CHANGES:
-            forget(store, version)
+            forget(store, version, len(changes))
             return
         store.changes_from = scans.version  # first this: who reads the shorter list must not take it for the whole
         store.scan_changes = changes = kept
@@ -96,20 +102,41 @@ def note_change(store: "TableStore", version: int, key: Key, is_new: bool, row: 
 def note_changes(store: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> None:
     """Record upcoming row changes for the scan cache."""
     if len(writes) > MOST_CHANGES:
-        forget(store, version)
+        forget(store, version, len(writes))
         return
     for key, row in writes.items():
         note_change(store, version, key, key not in store.rows, row)
 
 
-def forget(store: "TableStore", version: int) -> None:
-    """Drop the lists: what commits up to `version` have changed is not known."""
+def forget(store: "TableStore", version: int, changes: int | None = None) -> None:
+    """Drop the lists: what commits up to `version` have changed is not known.
+
+    The derived caches stay while the number of `changes` is small for the table, because they may retain dead rows.
+    """
     store.changes_from = version
-    store.scans = None
+    former, store.scans = store.scans, None
+    if former and former.derived and changes and 4 * (former.unnoted + changes) < len(store.rows):
+        scans = ScanCache(-1, None)
+        scans.derived, scans.unnoted = former.derived, former.unnoted + changes
+        store.scans = scans
     store.scan_changes = []
 
 
 # what scans call
+
+
+def derived(store: "TableStore", key: Hashable, make: Callable[[], Any]) -> Any:
+    """The cache that a batch form keeps under `key`. A table keeps only the most recently made ones."""
+    scans = store.scans
+    if scans is None:
+        scans = store.scans = ScanCache(-1, None)
+    scans.unnoted = 0
+    found = scans.derived.get(key)
+    if found is None:
+        found = scans.derived.setdefault(key, make())
+        for old in list(scans.derived)[:-_MOST_DERIVED]:
+            scans.derived.pop(old, None)
+    return found
 
 
 def shared_rows(store: "TableStore", snapshot: int, room: int | None = None) -> list[Row] | None:
@@ -158,7 +185,10 @@ def _shared(
     scans = store.scans
     is_first = scans is None
     if scans is None or scans.version != changed_at:
-        scans = store.scans = _replayed(store, scans, changed_at) or ScanCache(changed_at, None)
+        former, scans = scans, _replayed(store, scans, changed_at) or ScanCache(changed_at, None)
+        if former is not None:
+            scans.derived, scans.unnoted = former.derived, former.unnoted
+        store.scans = scans
     if scans.keys is None and not is_first:  # a table that is scanned only once needs no keys
         _keep_keys(store, scans, room)
     found = []

@@ -1,7 +1,8 @@
 """Formats a plan for EXPLAIN, with PostgreSQL's node names, expressions as SQL and parameters as ``$n``.
 
-Two nodes are specific to exdbsql: ``Top-N Sort``, and ``Hash Scan``, which probes a hash table that is built once per
-statement. The filter ``EXISTS (hashed subquery: b.x = a.x)`` probes a set that is built once.
+Three nodes are specific to exdbsql: ``Top-N Sort``; ``Nearest Neighbor Scan``, a top-N sort whose input a batch form
+narrows; and ``Hash Scan``, which probes a hash table that is built once per statement.
+The filter ``EXISTS (hashed subquery: b.x = a.x)`` probes a set that is built once.
 """
 
 from __future__ import annotations
@@ -74,6 +75,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Merge, Update
+from exdbsql.engine.query.rules.nearest import nearest_of
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
 
@@ -183,7 +185,8 @@ class _Printer:
                 return "LockRows", [f"Lock: {', '.join(map(str.strip, locks))}", count, _offset(plan)], [plan.child]
             case Limit(child=Sort() as sort) if plan.limit is not None:
                 keys = [f"Sort Key: {_sort_keys(sort)}", f"Top: {show(plan.limit)}"]
-                return "Top-N Sort", [*keys, _offset(plan)], [sort.child]
+                is_nearest = nearest_of(sort) is not None
+                return "Nearest Neighbor Scan" if is_nearest else "Top-N Sort", [*keys, _offset(plan)], [sort.child]
             case Limit():
                 return (
                     "Limit",
