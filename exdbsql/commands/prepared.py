@@ -141,7 +141,7 @@ def run_prepared(session: CommandSession, statement: Prepare | Execute | Dealloc
             return Shape("PREPARE"), None, 0, None
         case Execute(name, arguments):
             found = _known(session, name)
-            return session.run(found.text, _values(session, found, arguments) or None)
+            return session.run(with_casts(found.text, found.types), _values(session, found, arguments) or None)
         case Deallocate(name):
             if name is None:
                 known.clear()

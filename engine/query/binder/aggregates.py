@@ -26,6 +26,7 @@ from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.library.number_values import hypothetical_rank
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.extension_operators import as_text
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, JSON, TEXT, array_of
@@ -155,6 +156,8 @@ def _plain_call(context: StatementContext, node: syntax.Call, name: str, args: l
         return AggregateCall(name, (), BIGINT, False, None, ())
     if name == "string_agg" and len(args) == 1:
         raise operators.no_function(context, node, name, args, "give a separator")
+    if name == "string_agg":
+        args = [as_text(arg) for arg in args]
     found = (
         find_aggregate(name, args[0].type)
         if name in AGGREGATE_NAMES and len(args) == 1 + (name == "string_agg")

@@ -15,6 +15,7 @@ from exdbsql.engine.query.binder import (
     casts,
     conditional,
     datetimes,
+    field_domains,
     operator_calls,
     quantifiers,
     records,
@@ -283,7 +284,7 @@ class ExpressionBinder:
             target = common_type([arg.type, *(items[i].type for i in fixed)]) or TEXT
         except TypeError:
             return items
-        if target.is_text:
+        if target.is_text and arg.known_type.is_text:
             target = arg.known_type.unconstrained
 
         def converted(place: syntax.Expression, item: Expr) -> Expr:
@@ -368,6 +369,8 @@ class ExpressionBinder:
         made = under_search_path(self.context, operators.call_of(self.context, node, found, args))
         if found.function.rows is None:
             absent = any(isinstance(a, Const) and a.value is None for a in made.args)
+            if found.function.types_too:  # It may build a row.
+                return field_domains.checked(self.context.dictionary, made)
             return null(made.type) if made.strict and absent else made
         return self.set_call(node, made, found)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.binder import records, rows, texts
+from exdbsql.engine.query.binder import field_domains, records, rows, texts
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import is_extension_type, resolve
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
@@ -49,7 +49,10 @@ def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: 
     """An operator other than a comparison, with its bound operands."""
     context, op = binder.context, node.op
     if registered := extension_operators.overload(op, (left.type, right.type)):
-        return operators.call_of(context, node, registered, (left, right))
+        call = operators.call_of(context, node, registered, (left, right))
+        return field_domains.checked(context.dictionary, call) if registered.function.types_too else call
+    if op in texts.MATCH_OPERATORS:
+        return texts.match_operator(context, node, left, right)
     if not any(side.type is not None and side.type.is_array for side in (left, right)):
         left, right = extension_operators.as_text(left), extension_operators.as_text(right)
     if op in _ARITHMETIC:
@@ -58,8 +61,6 @@ def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: 
         return operators.concatenation(context, node, left, right)
     if op.startswith("*") and op[1:] in operators.COMPARISONS:
         return records.same_image(context, node, left, right)
-    if op in texts.MATCH_OPERATORS:
-        return texts.match_operator(context, node, left, right)
     if op in _FUNCTIONS:
         return binder.call(node, _FUNCTIONS[op], [left, right])
     if op in _BITWISE:

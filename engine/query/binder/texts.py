@@ -17,7 +17,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.collations import is_collation
+from exdbsql.schema.types.collations import is_collation, is_icu
 from exdbsql.schema.types.sql_types import BOOLEAN, BYTEA, INET, TEXT, array_of
 
 if TYPE_CHECKING:
@@ -110,9 +110,12 @@ def collate(binder: ExpressionBinder, node: syntax.Collate) -> Expr:
     context, name = binder.context, node.name
     if not is_collation(name):
         raise context.unsupported(node, f'the collation "{name}"')
-    return with_collation(
-        context, text_argument(context, node, binder.bind(node.operand), "COLLATE", padded=True), name
-    )
+    operand = binder.bind(node.operand)
+    if extension_operators.as_text(operand) is not operand:  # Its type has its own order, by code points.
+        if is_icu(name):
+            raise context.unsupported(node, f'the collation "{name}" for the type {operand.type}')
+        return operand
+    return with_collation(context, text_argument(context, node, operand, "COLLATE", padded=True), name)
 
 
 def _substring(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -124,7 +127,7 @@ def _substring(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 
 
 def _position(binder: ExpressionBinder, node: syntax.Call) -> Expr:
-    return binder.call(node, "strpos", [binder.bind(part) for part in node.args])
+    return binder.call(node, "strpos", [extension_operators.as_text(binder.bind(part)) for part in node.args])
 
 
 def _concat(binder: ExpressionBinder, node: syntax.Call) -> Expr:

@@ -67,6 +67,8 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
             result = result.unconstrained
         elif can_convert_implicitly(result, t):
             result = t.unconstrained
+        elif _is_string(t) and _is_string(result):
+            result = TEXT
         else:
             raise TypeError(f"{result} and {t}")
     return result
@@ -167,8 +169,6 @@ def convert(expr: Expr, target: SqlType) -> Expr:
     if is_padded(source) and not is_padded(target) and (target.is_array or not source.is_array):
         expr = without_padding(expr)
         source = expr.known_type
-    if source.name != target.name and TEXT not in (source, target) and _has_text_between(source, target):
-        expr, source = convert(expr, TEXT), TEXT
     if target == NAME and not source.is_text:
         expr, source = convert(expr, TEXT), TEXT
     if source.name == target.name or (source.is_text and target.is_text and target != NAME):
@@ -188,10 +188,6 @@ def convert(expr: Expr, target: SqlType) -> Expr:
     return Call(target.unconstrained, nullable, "cast", template, (expr,), checked=checked, names=names)
 
 
-def _has_text_between(source: SqlType, target: SqlType) -> bool:
-    return any(_is_string(t) and not t.is_text for t in (source, target)) and _find_cast(source, target) is None
-
-
 def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tuple[str, Any], ...]]:
     """Template, whether the result must be checked for its range, and names. A cast may use the target's ``{length}``."""
     if (cast := _find_cast(source, target)) is not None:
@@ -206,6 +202,9 @@ def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tupl
         return f"{name}({{0}})", False, ((name, target.unconstrained.parse),)
     if source.element is not None and target.element is not None:
         return _array_conversion(source.element, target.element)
+    if _is_string(source) or _is_string(target):
+        (first, _, names), (second, checked, more) = _conversion(source, TEXT), _conversion(TEXT, target)
+        return second.replace("{0}", first), checked, (*names, *more)
     raise TypeError(f"{source} to {target}")
 
 

@@ -12,6 +12,9 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.record import Record
+from exdbsql.schema.values.typed_value import TypedValue
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.ir.plan import Plan
@@ -37,6 +40,19 @@ class Const(Expr):
     """A value known when the statement is prepared, in the stored form of its type."""
 
     value: Any
+
+    def __eq__(self, other: object) -> bool:
+        """Equal constants replace each other, so values that are equal in SQL must also be spelled alike."""
+        if type(other) is not Const or (self.type, self.nullable, self.value) != (
+            other.type,
+            other.nullable,
+            other.value,
+        ):
+            return False
+        return not isinstance(self.value, (TypedValue, Array, Record)) or str(self.value) == str(other.value)
+
+    def __hash__(self) -> int:
+        return hash((self.type, self.nullable, self.value))
 
 
 @dataclass(frozen=True, slots=True)

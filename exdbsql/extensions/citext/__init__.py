@@ -15,6 +15,6 @@ MANIFEST: Final = Manifest(
         "regexp_match", "regexp_matches", "regexp_replace", "regexp_split_to_array", "regexp_split_to_table", "replace",
         "split_part", "strpos", "translate",
     ),
-    operators=("~", "~*", "~<=~", "~<~", "~>=~", "~>~", "~~", "~~*"),
+    operators=("~", "~*", "~~", "~~*"),
     operator_classes=("citext_ops", "citext_pattern_ops"),
 )  # fmt: skip

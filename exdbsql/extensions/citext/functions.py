@@ -19,7 +19,6 @@ CITEXT: Final = SqlType("citext")
 _PAIR: Final = (CITEXT, CITEXT)
 _TEXTS: Final = array_of(TEXT)
 _COMPARISONS: Final = {name: getattr(operator, name) for name in ("eq", "ne", "lt", "le", "gt", "ge")}
-_PATTERN_ORDER: Final = {"~<~": "lt", "~<=~": "le", "~>~": "gt", "~>=~": "ge"}
 
 
 def _with_pattern(name: str, more: tuple[SqlType, ...], result: SqlType, function: Any, **rest: Any) -> list[Function]:
@@ -76,7 +75,6 @@ _FUNCTIONS: Final = [
 _OPERATORS: Final = [
     *(_match(symbol, pattern, ilike) for symbol in ("~~", "~~*") for pattern in (CITEXT, TEXT)),
     *(_match(symbol, pattern, regexp_ilike) for symbol in ("~", "~*") for pattern in (CITEXT, TEXT)),
-    *(_comparison(symbol, test) for symbol, test in _PATTERN_ORDER.items()),
 ]
 _CASTS: Final = [
     *(Cast(CITEXT, t, CastContext.IMPLICIT, "{0}.text") for t in (TEXT, VARCHAR)),
