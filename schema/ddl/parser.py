@@ -160,8 +160,11 @@ def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
         return read_create_domain(reader)
     for modifiers in (("or", "replace"), ()):
         for scope in ((), *_TEMPORARY):
-            if reader.accept(*modifiers, *scope, "view"):
-                return read_create_view(reader, or_replace=bool(modifiers), is_temporary=bool(scope))
+            is_recursive = reader.accept(*modifiers, *scope, "recursive", "view")
+            if is_recursive or reader.accept(*modifiers, *scope, "view"):
+                return read_create_view(
+                    reader, or_replace=bool(modifiers), is_temporary=bool(scope), is_recursive=is_recursive
+                )
     for scope in ((), *_TEMPORARY):
         if reader.accept(*scope, "sequence") or reader.accept("unlogged", "sequence"):
             name, if_not_exists = read_sequence_name(reader, new=True)

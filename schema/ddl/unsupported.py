@@ -12,7 +12,6 @@ _SUPPORTED: Final = (
     *("function", "procedure", "aggregate", "trigger"),
 )
 _HINTS: Final = {
-    "recursive view": "Use CREATE VIEW name AS WITH RECURSIVE ...",
     "extension": "Extensions cannot be loaded. gen_random_uuid() is built in.",
 }
 _OTHERS: Final = (

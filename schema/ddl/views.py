@@ -1,9 +1,11 @@
 """Parses CREATE [OR REPLACE] VIEW and DROP VIEW.
 
 The query is stored as canonical text. :mod:`exdbsql.schema.changes.view_dependencies` keeps its meaning when the
-relations under it change. Recursive views and WITH CHECK OPTION are not supported.
+relations under it change. WITH CHECK OPTION is not supported.
 """
 
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_relation_name
 from exdbsql.schema.ddl.storage import read_parameters
@@ -16,8 +18,8 @@ from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.types.token_reader import TokenReader
 
 
-def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: bool) -> CreateView:
-    """What follows CREATE [OR REPLACE] [TEMPORARY] VIEW."""
+def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: bool, is_recursive: bool) -> CreateView:
+    """What follows CREATE [OR REPLACE] [TEMPORARY] [RECURSIVE] VIEW."""
     name = read_relation_name(reader)
     columns: list[str] = []
     following = reader.peek()
@@ -26,6 +28,8 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
             with reader.at(token):
                 require_new_column(column, columns)
             columns.append(column)
+    elif is_recursive:
+        raise reader.syntax_error(expected="a list of columns")
     options = read_view_options(reader) if reader.accept("with") else {}
     reader.expect("as")
     if not any(reader.next_is(word) for word in ("select", "with", "values", "table")) and not reader.next_is_symbol(
@@ -43,6 +47,9 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
         reader.take()
     with within(reader, start):
         query = canonical_query(reader.slice(start, reader.previous_end()))
+    if is_recursive:
+        own, listed = quote_name(bare_name(name)), ", ".join(map(quote_name, columns))
+        query = canonical_query(f"WITH RECURSIVE {own} ({listed}) AS ({query}) SELECT {listed} FROM {own}")
     return CreateView(
         View(name, query, tuple(columns), is_temporary), or_replace, frozenset(filter(options.get, options))
     )

@@ -65,6 +65,26 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
     return _converted(binder.context, oid, kind, "name") if _is_printed(binder.context, node, given.is_integer) else oid
 
 
+def identifier_variable(context: StatementContext, node: syntax.Expression, value: Expr) -> Expr:
+    """A routine's variable of a type such as ``regclass``, which holds a name, as an OID where its place needs one."""
+    if value.type is None or value.type.name not in IDENTIFIER_TYPES or value.type == REGPROC:
+        return value
+    match parent := _consumer(context, node):
+        case syntax.Operator(op="=" | "<>") | syntax.InList() | syntax.InQuery():
+            is_oid = not any(isinstance(one, syntax.String) or _called(one) == "pg_typeof" for one in children(parent))
+        case syntax.Cast():
+            is_oid = system_type_name(parent.type) in ("oid", "int", "int4", "integer", "int8", "bigint")
+        case _:
+            is_oid = _called(parent) in SIGNATURES
+    return _converted(context, value, value.type.name, "oid") if is_oid else value
+
+
+def identifier_argument(context: StatementContext, value: Expr, target: SqlType) -> Expr:
+    """An OID as the name that a routine's parameter of a type such as ``regclass`` holds."""
+    is_needed = value.type == OID and target.name in IDENTIFIER_TYPES and target != REGPROC
+    return replace(_converted(context, value, target.name, "name"), type=target) if is_needed else value
+
+
 def _optional_oid(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``to_regclass`` and the like."""
     kind = node.name.removeprefix("to_")

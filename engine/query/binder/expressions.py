@@ -27,6 +27,7 @@ from exdbsql.engine.query.binder import (
     variables,
     whole_rows,
 )
+from exdbsql.engine.query.binder import catalog_functions as catalog
 from exdbsql.engine.query.binder import literal_lists as runs
 from exdbsql.engine.query.binder.path_functions import under_search_path
 from exdbsql.engine.query.binder.system_relations import table_oid
@@ -138,7 +139,8 @@ class ExpressionBinder:
 
     def column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
         if self.context.variables is not None:
-            return variables.column_or_variable(self.scope, node, lambda: self._column(node))
+            value = variables.column_or_variable(self.scope, node, lambda: self._column(node))
+            return catalog.identifier_variable(self.context, node, value)
         return self._column(node)
 
     def _column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
@@ -161,7 +163,7 @@ class ExpressionBinder:
 
     def parameter(self, node: syntax.Parameter) -> Expr:
         if self.context.variables is not None:
-            return variables.numbered(self.context, node)
+            return catalog.identifier_variable(self.context, node, variables.numbered(self.context, node))
         return self.context.parameter(node.number)
 
     def boolean(self, node: syntax.Boolean) -> Expr:

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.query.binder import field_domains
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.engine.query.functions.signatures import Function, Resolved
-from exdbsql.engine.query.ir.expressions import Call, Expr, null
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.library.record_values import populate_record, populate_recordset
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.model.row_types import row_type
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import JSON, JSONB
+from exdbsql.schema.types.sql_types import JSON, JSONB, RECORD
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -25,6 +25,8 @@ def _populate(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if len(node.args) != 2:
         raise operators.no_function(context, node, name, [binder.bind(arg) for arg in node.args])
     base = _base(binder, node.args[0])
+    if base.type == RECORD and isinstance(base, Const) and node in context.defined_rows:
+        base = null(context.defined_rows[node])
     if base.type is None or base.type.attributes is None:
         message = f"first argument of {name} must be a row type"
         raise context.error(node.args[0], message, sqlstate.DATATYPE_MISMATCH, "pass NULL::table")

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder import domain_casts, inlining, structures
+from exdbsql.engine.query.binder.catalog_functions import identifier_argument
 from exdbsql.engine.query.binder.routine_lookup import Match, find, parameters_of, signature
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.functions.conversions import retyped
@@ -123,7 +124,7 @@ def typed_call(dictionary: Dictionary, routine: Routine, types: Polymorphism) ->
 def _converted(context: StatementContext, node: syntax.Node, arg: Expr, declared: SqlType) -> Expr:
     target, domain = base_and_domain(declared)
     value = operators.assigned(context, node, arg, target, "") if arg.type is None else arg
-    value = operators.coerced(context, node, value, target)
+    value = operators.coerced(context, node, identifier_argument(context, value, target), target)
     if value.known_type.name != target.name and target.is_text:
         value = retyped(value, target)
     if domain is None:

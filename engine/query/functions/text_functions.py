@@ -21,11 +21,9 @@ from exdbsql.schema.types.sql_types import (
     INTERVAL,
     NUMERIC,
     REAL,
-    SMALLINT,
     TEXT,
     TIMESTAMP,
     TIMESTAMPTZ,
-    UUID,
     array_of,
 )
 
@@ -79,9 +77,6 @@ _add("decode", (TEXT, TEXT), BYTEA, b.decode)
 _add("md5", (BYTEA,), TEXT, b.md5_of_bytes)
 for _name in ("sha224", "sha256", "sha384", "sha512"):
     FUNCTIONS.append(Function(_name, (BYTEA,), BYTEA, f"digest({_name!r}, {{0}})", names=(("digest", b.digest),)))
-for _type, _size in ((SMALLINT, 2), (INTEGER, 4), (BIGINT, 8)):
-    FUNCTIONS.append(Function(f"int{_size}send", (_type,), BYTEA, f"({{0}}).to_bytes({_size}, signed=True)"))
-FUNCTIONS.append(Function("uuid_send", (UUID,), BYTEA, "({0}).bytes"))
 _add("convert_to", (TEXT, TEXT), BYTEA, b.convert_to)
 _add("convert_from", (BYTEA, TEXT), TEXT, b.convert_from)
 _add("convert", (BYTEA, TEXT, TEXT), BYTEA, b.convert)
