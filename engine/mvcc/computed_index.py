@@ -79,7 +79,7 @@ def _without_errors(value_of: Callable[[Row], Any]) -> Callable[[Row], Any]:
     def value_or_outside(row: Row) -> Any:
         try:
             return value_of(row)
-        except MemoryError:  # says nothing about the row
+        except (MemoryError, ImportError):  # says nothing about the row
             raise
         except Exception:  # noqa: BLE001  # whatever an expression may raise; see the module
             return OUTSIDE

@@ -25,7 +25,7 @@ def with_known_errors(what: str, function: Callable[[Argument], Value]) -> Calla
     def value_or_error(row: Argument) -> Value:
         try:
             return function(row)
-        except (Error, MemoryError):  # that memory is short says nothing about the row
+        except (Error, MemoryError, ImportError):  # What this node lacks says nothing about the row
             raise
         except Exception as problem:
             message = f"{what} fails for a row: {problem}"

@@ -33,11 +33,12 @@ class RoutineCall(NamedTuple):
 
 
 class TriggerCall(NamedTuple):
-    """A trigger for one event. `row_type` is the composite type of its relation."""
+    """A trigger for one event. `row_type` is the composite type of its relation, and `updated` are the columns of SET."""
 
     trigger: Trigger
     event: Event
     row_type: SqlType
+    updated: frozenset[str] = frozenset()
 
 
 Columns = tuple[tuple[str, SqlType], ...]

@@ -131,7 +131,7 @@ class BuildService:
                 check_wanted()
         except AbandonedError:
             pass
-        except (Error, RecursionError, MemoryError) as error:
+        except (Error, RecursionError, MemoryError, ImportError) as error:
             log.debug("a build for node %d failed: %s", job.origin, type(error).__name__)
         finally:
             engine.rehearsals.pop(key, None)

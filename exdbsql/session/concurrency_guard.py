@@ -174,6 +174,8 @@ def as_error(problem: BaseException) -> Error:
             return numeric_overflow()
         case MemoryError():
             return OperationalError("out of memory", sqlstate=states.OUT_OF_MEMORY)
+        case ImportError():
+            return OperationalError(str(problem), sqlstate="58000")
         case RecursionError():
             return OperationalError("the statement is nested too deeply", sqlstate=states.STATEMENT_TOO_COMPLEX)
     return InternalError(f"internal error: {type(problem).__name__}: {problem}")

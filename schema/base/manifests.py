@@ -24,6 +24,7 @@ class Manifest:
         functions: the names of its functions and aggregates.
         operators: the symbols of its operators.
         operator_classes: the names of its operator classes.
+        trigger_functions: the keys of ``triggers.TRIGGER_FUNCTIONS``. Every database has them.
         refused: the names of functions that PostgreSQL's version has and this one lacks. A call raises 0A000.
     """
 
@@ -36,6 +37,7 @@ class Manifest:
     operators: tuple[str, ...] = ()
     operator_classes: tuple[str, ...] = ()
     settings: tuple[DeclaredSetting, ...] = ()
+    trigger_functions: tuple[str, ...] = ()
     refused: tuple[str, ...] = ()
 
     def load(self, module: str, attribute: str) -> Any:

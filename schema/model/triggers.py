@@ -3,10 +3,15 @@
 from dataclasses import dataclass
 from typing import Final, Literal
 
+from exdbsql.schema.base.manifests import manifests
+
 Timing = Literal["BEFORE", "AFTER", "INSTEAD OF"]
 Event = Literal["INSERT", "UPDATE", "DELETE", "TRUNCATE"]
 Firing = Literal["origin", "disabled", "replica", "always"]
-BUILT_IN_TRIGGER_FUNCTIONS: Final = ("suppress_redundant_updates_trigger",)
+BUILT_IN_TRIGGER_FUNCTIONS: Final = {"suppress_redundant_updates_trigger": None} | {
+    name: manifest for manifest in manifests() for name in manifest.trigger_functions
+}
+"""By name, the folder that supplies the function, or None if the engine does."""
 EVENTS: Final[tuple[Event, ...]] = ("INSERT", "DELETE", "UPDATE", "TRUNCATE")
 """In the order in which a trigger lists them."""
 

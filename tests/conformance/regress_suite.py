@@ -30,6 +30,7 @@ CORE_FILES = (
     *("sequence", "strings", "subselect", "text", "time", "timestamp", "timestamptz", "transactions", "union"),
     *("update", "window", "with"),
 )
+TYPE_FILES = ("bit", "rangetypes", "tsearch", "tstypes")
 ROUTINE_FILES = ("create_function_sql", "create_procedure", "plpgsql", "rowtypes", "triggers")
 RECORDED_ROWS = 100
 
@@ -129,7 +130,7 @@ def check(options: argparse.Namespace) -> bool:
     if options.regress is None:
         print(f"{NAME}: SKIPPED. Set EXDBSQL_REGRESS_SQL or --regress to PostgreSQL's src/test/regress/sql.")
         return options.suite is None
-    paths = {name: options.regress / f"{name}.sql" for name in options.tests or CORE_FILES + ROUTINE_FILES}
+    paths = {name: options.regress / f"{name}.sql" for name in options.tests or CORE_FILES + TYPE_FILES + ROUTINE_FILES}
     if missing := [path.name for path in paths.values() if not path.exists()]:
         sys.exit(f"{options.regress} has no {', '.join(missing)}")
     explained = read_explained(EXPLAINED.read_text(encoding="utf-8"))

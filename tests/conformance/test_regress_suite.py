@@ -6,7 +6,7 @@ import pytest
 
 from .regress_pair import Answer
 from .regress_scripts import Statement, statements
-from .regress_suite import CORE_FILES, EXPLAINED, ROUTINE_FILES, Verdict, check, judge, read_explained
+from .regress_suite import CORE_FILES, EXPLAINED, ROUTINE_FILES, TYPE_FILES, Verdict, check, judge, read_explained
 
 SCRIPT = r"""-- a comment; with a semicolon
 SELECT ';', E'\';', $a$;$$;$a$, "b;" /* ; */;
@@ -59,7 +59,7 @@ def test_verdicts(sql, expected, actual, verdict):
 def test_each_explanation_has_a_file_a_digest_and_a_cause():
     assert read_explained("# note\n\njoin 0123abcd Two words.\n") == {("join", "0123abcd"): "Two words."}
     for name, digest in read_explained(EXPLAINED.read_text(encoding="utf-8")):
-        assert name in CORE_FILES + ROUTINE_FILES
+        assert name in CORE_FILES + TYPE_FILES + ROUTINE_FILES
         assert len(bytes.fromhex(digest)) == 4
 
 

@@ -1,11 +1,11 @@
 """The trigger functions that need no CREATE FUNCTION."""
 
-from collections.abc import Callable
 from typing import Final
 
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS
 
 _PROTOCOL_VIOLATED: Final = "39P01"
 
@@ -30,7 +30,8 @@ def _suppress_redundant_updates(call: TriggerCall) -> TriggerFunction:
     return lambda txn, old, new: None if old and new and is_same(old, new) else new
 
 
-BUILT_IN: Final[dict[str, Callable[[TriggerCall], TriggerFunction]]] = {
-    "suppress_redundant_updates_trigger": _suppress_redundant_updates,
-}
-"""By name, what makes the function for one trigger. `schema.model.triggers` lists the same names for DDL."""
+def built_in_function(call: TriggerCall) -> TriggerFunction:
+    """Make the function of a trigger that names one of `BUILT_IN_TRIGGER_FUNCTIONS`."""
+    name = call.trigger.function
+    folder = BUILT_IN_TRIGGER_FUNCTIONS[name]
+    return folder.load("triggers", "TRIGGER_FUNCTIONS")[name](call) if folder else _suppress_redundant_updates(call)

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
-from exdbsql.engine.txn.triggers.built_in import BUILT_IN
+from exdbsql.engine.txn.triggers.built_in import built_in_function
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.triggers import Event
+from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Event
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
@@ -29,11 +29,16 @@ class CompiledTrigger:
         """Whether it fires before the checks and actions of foreign keys."""
         return self.call.trigger.name < _FOREIGN_KEYS
 
+    def for_update_of(self, columns: frozenset[str]) -> "CompiledTrigger":
+        """The trigger for an UPDATE of these columns. Only built-in functions can ask for them."""
+        is_built_in = self.call.trigger.function in BUILT_IN_TRIGGER_FUNCTIONS
+        return CompiledTrigger(self.call._replace(updated=columns), self.condition) if is_built_in else self
+
     def function(self, txn: "Transaction", transition_tables: Mapping[str, Sequence[Row]]) -> TriggerFunction:
         """The function, for the rest of one statement."""
         name = self.call.trigger.function
-        if name in BUILT_IN and name not in txn.dictionary.routines:
-            return BUILT_IN[name](self.call)
+        if name in BUILT_IN_TRIGGER_FUNCTIONS and name not in txn.dictionary.routines:
+            return built_in_function(self.call)
         host = txn.given_values.host
         assert host is not None, "only sessions run statements with triggers"
         return host.trigger(self.call, transition_tables)
@@ -85,6 +90,7 @@ class RelationTriggers:
             if event == "UPDATE":
                 changed = self._with_generated(columns)
                 chosen = [t for t in chosen if not t.call.trigger.columns or changed & {*t.call.trigger.columns}]
+                chosen = [t.for_update_of(frozenset(changed)) for t in chosen]
             found = self._selected[key] = EventTriggers(self.table, event, chosen)
         return found
 

@@ -31,5 +31,6 @@ MANIFEST: Final = Manifest(
     functions=tuple(_FUNCTIONS.split()),
     operators=("@@", "@@@", "||", "&&", "!!", "<->", "@>", "<@"),
     operator_classes=("tsvector_ops", "tsquery_ops"),
+    trigger_functions=("tsvector_update_trigger", "tsvector_update_trigger_column"),
     settings=(DEFAULT_CONFIGURATION,),
 )

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any
 
-from exdbsql.extensions.text_search.tsquery import NOT, OR, Node, Operand, Operator, TsQuery
+from exdbsql.extensions.text_search.tsquery import NOT, OR, Node, Operator, TsQuery
 from exdbsql.extensions.text_search.tsvector import (
     MAX_PLACES,
     MAX_POSITION,
@@ -113,7 +113,7 @@ def querytree(query: TsQuery) -> str:
     kept: list[Node] = []
     sizes: list[int] = []
     for node in query.nodes:
-        operands = [sizes.pop() for _ in range(0 if isinstance(node, Operand) else 1 if node == NOT else 2)]
+        operands = [sizes.pop() for _ in range(node.arity)]
         if node == NOT or (node == OR and not all(operands)):
             del kept[len(kept) - sum(operands) :]
             sizes.append(0)

@@ -1,15 +1,26 @@
 """The casts, operators and functions of text search (PostgreSQL's manual, section 9.13)."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.extensions.text_search import DEFAULT_CONFIGURATION, documents, editing, inspection, ranking
+from exdbsql.engine.query.ir.expressions import Const, Expr
+from exdbsql.extensions.text_search import (
+    DEFAULT_CONFIGURATION,
+    documents,
+    editing,
+    inspection,
+    nested_queries,
+    ranking,
+)
+from exdbsql.extensions.text_search.configurations import CONFIGURATIONS, Configuration
 from exdbsql.extensions.text_search.headline import headline
 from exdbsql.extensions.text_search.json_documents import json_headline, json_to_tsvector
 from exdbsql.extensions.text_search.matching import matches
 from exdbsql.extensions.text_search.rewriting import rewrite
+from exdbsql.extensions.text_search.stemmers import stemmer
 from exdbsql.extensions.text_search.tsquery import AND, OR, TsQuery, followed_by
 from exdbsql.extensions.text_search.tsvector import TsVector
 from exdbsql.schema.types.sql_types import (
@@ -38,6 +49,21 @@ def _quick(name: str, args: tuple[SqlType, ...], result: SqlType, function: Call
     return Function.by(name, args, result, function, is_quick=True)
 
 
+def _querying(
+    name: str, args: tuple[SqlType, ...], result: SqlType, function: Callable[..., Any], **more: Any
+) -> Function:
+    made = Function.by(name, args, result, function, volatility="volatile", **more)
+    return replace(made, template=made.template.replace("(", "(txn, ", 1))
+
+
+def _load_stemmers(args: Sequence[Expr]) -> None:
+    """Fail before an index is built or opened, and not at its first row."""
+    given = args[0].value if isinstance(args[0], Const) else None
+    for configuration in [given] if isinstance(given, Configuration) else CONFIGURATIONS:
+        for language in filter(None, {dictionary.language for dictionary in configuration.dictionaries.values()}):
+            stemmer(language)
+
+
 def _configured(
     name: str, args: tuple[SqlType, ...], result: SqlType, function: Callable[..., Any], **more: Any
 ) -> Iterator[Function]:
@@ -46,7 +72,7 @@ def _configured(
     def with_default(*values: Any) -> Any:
         return function(CONFIGURATION.parse(values[-1]), *values[:-1])
 
-    yield Function.by(name, (CONFIGURATION, *args), result, function, **more)
+    yield Function.by(name, (CONFIGURATION, *args), result, function, prepare=_load_stemmers, **more)
     yield Function.by(name, args, result, with_default, DEFAULT_CONFIGURATION, **more)
 
 
@@ -77,6 +103,7 @@ _BY_OPERATOR: Final[tuple[tuple[str, str, tuple[SqlType, ...], SqlType, Callable
     ("@>", "tsq_mcontains", (QUERY, QUERY), BOOLEAN, editing.contains),
     ("<@", "tsq_mcontained", (QUERY, QUERY), BOOLEAN, lambda inner, outer: editing.contains(outer, inner)),
 )
+_STATISTICS_COLUMNS: Final = (("word", TEXT), ("ndoc", INTEGER), ("nentry", INTEGER))
 _DEBUG_COLUMNS: Final = (
     *(("alias", TEXT), ("description", TEXT), ("token", TEXT)),
     *(("dictionaries", array_of(DICTIONARY)), ("dictionary", DICTIONARY), ("lexemes", _TEXTS)),
@@ -86,7 +113,7 @@ _DEBUG_COLUMNS: Final = (
 def _operators() -> Iterator[Function]:
     for right in (TEXT, QUERY):
         yield Function.by("@@", (TEXT, right), BOOLEAN, _text_matches, DEFAULT_CONFIGURATION)
-    yield from (_quick(symbol, *rest) for symbol, _, *rest in _BY_OPERATOR)  # type: ignore[arg-type]
+    yield from (_quick(one[0], *one[2:]) for one in _BY_OPERATOR)
     yield from (_quick("@@@", *one[2:]) for one in _BY_OPERATOR[:2])
 
 
@@ -119,7 +146,10 @@ def _functions() -> Iterator[Function]:
     yield _quick("tsquery_phrase", (QUERY, QUERY, INTEGER), QUERY, _phrase)
     yield _quick("numnode", (QUERY,), INTEGER, lambda query: len(query.nodes))
     yield _quick("querytree", (QUERY,), TEXT, editing.querytree)
-    yield _quick("ts_rewrite", (QUERY, QUERY, QUERY), QUERY, rewrite)
+    yield _quick("ts_rewrite", (QUERY, QUERY, QUERY), QUERY, lambda query, *rule: rewrite(query, [rule]))
+    yield _querying("ts_rewrite", (QUERY, TEXT), QUERY, nested_queries.rewrite_by_query)
+    for args in ((TEXT,), (TEXT, TEXT)):
+        yield _querying("ts_stat", args, TEXT, nested_queries.statistics, rows=_STATISTICS_COLUMNS)
     yield _quick("length", (VECTOR,), INTEGER, TsVector.count)
     yield _quick("strip", (VECTOR,), VECTOR, editing.strip)
     yield _quick("setweight", (VECTOR, TEXT), VECTOR, editing.setweight)

@@ -3,10 +3,11 @@
 Chains of AND and of OR become one node with sorted operands, so a target matches any subset of them in any order.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from exdbsql.extensions.text_search.tsquery import AND, NOT, OR, Node, Operand, TsQuery, lexeme_order
+from exdbsql.extensions.text_search.tsquery import AND, MAX_NODES, OR, Node, Operand, TsQuery, lexeme_order
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 
@@ -21,25 +22,27 @@ class _Tree(NamedTuple):
     key: Any
 
 
-def _tree(query: TsQuery) -> _Tree:
-    stack: list[tuple[Node, list[Any], int]] = []  # a node, its operands and its depth
+def _tree(query: TsQuery, *, joins_chains: bool) -> _Tree:
+    stack: list[tuple[_Tree, int]] = []  # with the depth
     for node in query.nodes:
-        operands = [stack.pop() for _ in range(0 if isinstance(node, Operand) else 1 if node == NOT else 2)]
-        parts = [one if one[0] == node and node in (AND, OR) else (node, [one], one[2] + 1) for one in operands]
-        depth, children = max((part[2] for part in parts), default=0), parts.pop()[1] if parts else []
-        children[:0] = parts[0][1] if parts else ()
+        children: list[_Tree] = []
+        depth = 0
+        for child, own in reversed([stack.pop() for _ in range(node.arity)]):
+            if joins_chains and child.node == node and node in (AND, OR):
+                child.children.extend(children)
+                children, depth = child.children, max(depth, own)
+            else:
+                children.insert(0, child)
+                depth = max(depth, own + 1)
         if depth > MAX_DEPTH:
             message = f"ts_rewrite supports at most {MAX_DEPTH} levels of operators"
             raise DataError(message, sqlstate=sqlstate.STATEMENT_TOO_COMPLEX)
-        stack.append((node, children, depth))
-    return _sorted(stack[0])
+        stack.append((_Tree(node, children, None), depth))
+    return stack[0][0]
 
 
-def _sorted(subtree: tuple[Node, list[Any], int]) -> _Tree:
-    return _node(subtree[0], list(map(_sorted, subtree[1])))
-
-
-def _node(node: Node, children: list[_Tree]) -> _Tree:
+def _sorted(tree: _Tree) -> _Tree:
+    node, children = tree.node, list(map(_sorted, tree.children))
     if isinstance(node, Operand):
         return _Tree(node, [], (0, lexeme_order(node.lexeme)))
     if node in (AND, OR):
@@ -47,32 +50,12 @@ def _node(node: Node, children: list[_Tree]) -> _Tree:
     return _Tree(node, children, (-node.code, -len(children), [child.key for child in children], -node.distance))
 
 
-def _as_written(query: TsQuery) -> _Tree | None:
-    """A replacement keeps its form. Its nodes take the place of the operands, so the search does not enter it."""
-    if not query.nodes:
-        return None
-    root = query.nodes[-1]
-    key = _tree(query).key if isinstance(root, Operand) else _binary_key(query)
-    return _Tree(root, [_Tree(node, [], None) for node in query.nodes[:-1]], key)
-
-
-def _binary_key(query: TsQuery) -> Any:
-    keys: list[Any] = []
-    for node in query.nodes:
-        if isinstance(node, Operand):
-            keys.append((0, lexeme_order(node.lexeme)))
-        else:
-            operands = [keys.pop() for _ in range(1 if node == NOT else 2)]
-            keys.append((-node.code, -len(operands), operands, -node.distance))
-    return keys[0]
-
-
 def _replaced(tree: _Tree, target: _Tree, replacement: _Tree | None) -> _Tree | None:
     if tree.key == target.key:
         return replacement
     if not tree.children:
         return tree
-    children = tree.children
+    children, added = tree.children, None
     if tree.node == target.node and tree.node in (AND, OR):
         wanted, others = [child.key for child in reversed(target.children)], []
         for child in children:
@@ -81,26 +64,29 @@ def _replaced(tree: _Tree, target: _Tree, replacement: _Tree | None) -> _Tree | 
             else:
                 others.append(child)
         if not wanted:
-            children = _node(tree.node, others + ([replacement] if replacement else [])).children
-    kept = [new for old in children if (new := old if old is replacement else _replaced(old, target, replacement))]
-    return tree._replace(children=kept) if len(kept) > (tree.node != NOT) else kept[0] if kept else None
+            added = replacement and _sorted(replacement)
+            children = sorted([*others, added] if added else others, key=lambda child: child.key)
+    kept = [new for old in children if (new := old if old is added else _replaced(old, target, replacement))]
+    return tree._replace(children=kept) if len(kept) >= tree.node.arity else kept[0] if kept else None
 
 
 def _postfix(tree: _Tree) -> Iterator[Node]:
-    children = tree.children
-    if children and children[0].key is None:
-        yield from (child.node for child in children)
-    else:  # PostgreSQL pairs the first two operands, and moves the last one to the second place.
-        order = [*children[:2], *children[:1:-1]]
-        for child in reversed(order):
-            yield from _postfix(child)
-        yield from [tree.node] * (len(children) - 2)
-    yield tree.node
+    """PostgreSQL pairs the first two operands of a chain, and then adds the others from the last."""
+    for child in (*tree.children[2:], *tree.children[1::-1]):
+        yield from _postfix(child)
+    yield from [tree.node] * max(len(tree.children) - 1, 1)
 
 
-def rewrite(query: TsQuery, target: TsQuery, replacement: TsQuery) -> TsQuery:
-    """Replace each occurrence of `target`. An empty replacement removes it."""
-    if not query.nodes or not target.nodes:
-        return query
-    tree = _replaced(_tree(query), _tree(target), _as_written(replacement))
-    return TsQuery(_postfix(tree) if tree else ())
+def rewrite(query: TsQuery, rules: Iterable[Sequence[TsQuery]]) -> TsQuery:
+    """For each pair of a target and a replacement, replace all occurrences. An empty replacement removes them."""
+    for target, replacement in rules:
+        if query.nodes and target.nodes:
+            tree, wanted = (_sorted(_tree(one, joins_chains=True)) for one in (query, target))
+            made = _replaced(tree, wanted, _tree(replacement, joins_chains=False) if replacement.nodes else None)
+            query = TsQuery(islice(_postfix(made), MAX_NODES + 1) if made else ())
+    return query
+
+
+def normalized(query: TsQuery) -> TsQuery:
+    """The query with the operands of each chain in order."""
+    return TsQuery(_postfix(_sorted(_tree(query, joins_chains=True)))) if query.nodes else query

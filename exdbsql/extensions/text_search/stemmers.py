@@ -14,11 +14,8 @@ from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from typing import Any, Final
 
-from exdbsql.schema.errors import OperationalError
-
 _LIBRARY: Final = "snowballstemmer"
 _RELEASE: Final = "2.2.0"
-_SYSTEM_ERROR: Final = "58000"
 _COMMENT: Final = re.compile(r"^#.*\n", re.MULTILINE)
 
 FINGERPRINTS: Final = {
@@ -52,13 +49,15 @@ def fingerprint(language: str) -> str:
 
 @cache
 def stemmer(language: str) -> Callable[[str], str]:
-    """A thread-safe stemmer. Raises OperationalError 58000 if the library has another algorithm."""
+    """A thread-safe stemmer. Raises ImportError if the library has another algorithm.
+
+    An SQL error would abort a log entry on this node alone. An ImportError stops the node instead.
+    """
     if fingerprint(language) != FINGERPRINTS[language]:
-        raise OperationalError(
-            f"text search needs the {language} stemmer of {_LIBRARY} {_RELEASE}, which is not installed",
-            sqlstate=_SYSTEM_ERROR,
-            detail="Another release could produce other lexemes than those in stored values and on other nodes.",
-            hint=f"Run: pip install {_LIBRARY}=={_RELEASE}",
+        raise ImportError(
+            f"text search needs the {language} stemmer of {_LIBRARY} {_RELEASE}, because other releases produce other "
+            f"lexemes; run: pip install {_LIBRARY}=={_RELEASE}",
+            name=_LIBRARY,
         )
     algorithm = getattr(import_module(f"{_LIBRARY}.{language}_stemmer"), f"{language.title()}Stemmer")
     return lambda word: str(algorithm().stemWord(word))

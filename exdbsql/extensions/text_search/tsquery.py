@@ -26,6 +26,11 @@ class Operand(NamedTuple):
     is_prefix: bool = False
 
     @property
+    def arity(self) -> int:
+        """The number of its operands."""
+        return 0
+
+    @property
     def pattern(self) -> str:
         """The substring that `TsVector.words` has if it has a matching lexeme."""
         return f"\0{self.lexeme}" if self.is_prefix and self.lexeme else f"\0{self.lexeme}\0"
@@ -40,6 +45,11 @@ class Operator(NamedTuple):
 
     code: int
     distance: int = 0
+
+    @property
+    def arity(self) -> int:
+        """The number of its operands."""
+        return 1 if self == NOT else 2
 
     @property
     def priority(self) -> int:
