@@ -6,7 +6,7 @@ import gc
 import json
 import uuid
 import weakref
-from datetime import timedelta
+from datetime import UTC, datetime, time, timedelta, timezone
 from decimal import Decimal
 from functools import partial
 
@@ -224,3 +224,43 @@ def test_asyncio_streams_survives_cancellation_and_changes_loops(url):
 
     for step in (read, cancel, read, engine.dispose):
         asyncio.run(step())
+
+
+def test_ranges_and_the_types_of_extensions(url):
+    class Vector(sa.types.UserDefinedType):
+        """Like the type of the package pgvector, it exchanges text with the driver."""
+
+        cache_ok = True
+
+        def get_col_spec(self):
+            return "vector(2)"
+
+    span = postgresql.Range(1, 5)
+    columns = {
+        "span": (postgresql.INT4RANGE(), span),
+        "nothing": (postgresql.NUMRANGE(), postgresql.Range(empty=True)),
+        "since": (postgresql.TSTZRANGE(), postgresql.Range(datetime(2024, 1, 2, tzinfo=UTC), None, bounds="()")),
+        "spans": (postgresql.INT4MULTIRANGE(), [span, postgresql.Range(7, None)]),
+        "listed": (postgresql.ARRAY(postgresql.INT4RANGE), [span]),
+        "pairs": (postgresql.HSTORE(), {"a": '"b"', "c": None}),
+        "name": (postgresql.CITEXT(), "Ann"),
+        "words": (postgresql.TSVECTOR(), "'cat':1"),
+        "flags": (postgresql.BIT(3), "101"),
+        "more_flags": (postgresql.BIT(5, varying=True), "1"),
+        "opens": (sa.TIME(timezone=True), time(9, tzinfo=timezone(timedelta(hours=2)))),
+        "embedding": (Vector(), "[1,2.5]"),
+    }
+    table = sa.Table("typed", sa.MetaData(), *(sa.Column(name, kind) for name, (kind, _) in columns.items()))
+    row, c, engine = {name: value for name, (_, value) in columns.items()}, table.c, sa.create_engine(url)
+    with engine.begin() as con:
+        for extension in ("citext", "hstore", "vector"):
+            con.execute(sa.text(f"CREATE EXTENSION {extension}"))
+        table.create(con)
+        con.execute(table.insert(), [row, dict.fromkeys(row)])
+        tests = [c.span.contains(2), c.span.overlaps(span), c.pairs.contains({"c": None}), c.pairs["a"] == '"b"']
+        tests += [c.name == "ANN", c.words.match("cats"), c.opens == row["opens"], c.spans.contains(span)]
+        assert con.execute(table.select().where(*tests)).mappings().all() == [row]
+        con.execute(sa.text("ALTER TABLE typed DROP embedding"))
+        reflected = [column["type"].compile(engine.dialect) for column in sa.inspect(con).get_columns("typed")]
+        assert reflected == [kind.compile(engine.dialect) for kind, _ in columns.values()][:-1]
+    engine.dispose()
