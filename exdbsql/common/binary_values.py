@@ -80,7 +80,7 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
     if kind.element is not None:
         element, oid = binary_codec(kind.element, encoding), type_oid(kind.element)
         return Codec(partial(_encode_array, element, oid), partial(_decode_array, element, oid))
-    if kind.is_text or kind.is_enum or kind.name == "json":
+    if kind.is_text or kind.is_enum or kind.name == "json" or (kind.definition and kind.definition.layout[0] == "S"):
         return Codec(lambda value: str(value).encode(encoding), partial(decode_text, encoding=encoding))
     if isinstance(kind, Composite):
         fields = [(type_oid(one.declared), binary_codec(one.type, encoding)) for one in kind.members]

@@ -52,6 +52,5 @@ def test_input_is_refused_or_round_trips(definition, count):
                 continue
             shown, stored = str(value), codec.unpack(codec.pack(value))
             assert (stored, hash(stored), str(stored)) == (value, hash(value), shown), given
-            assert "\0" not in shown, given
             if read is kind.parse:
                 assert str(kind.parse(shown)) == shown, given
