@@ -44,7 +44,7 @@ def create_extensions(con):
 NAMES = [one.short_name for one in definitions()]
 
 
-def create(con, kind=""):
+def create(con, kind="", *, with_copies=True):
     """A full table t_NAME and an empty table u_NAME for each type, and a table of composite values."""
     con.autocommit = True
     create_extensions(con)
@@ -53,13 +53,13 @@ def create(con, kind=""):
         con.execute(f"CREATE DOMAIN d_{name} AS {declared}")
         key = f"v {declared} PRIMARY KEY" if TYPES.by_short_name[name].has_order else f"v {declared}"
         con.execute(f"CREATE {kind} TABLE t_{name} ({key}, a {declared}[], d d_{name})")
-        con.execute(f"CREATE TABLE u_{name} (LIKE t_{name})")
         rows = [(text, [text, None], text if n else None) for n, text in enumerate(SAMPLES[name])]
         con.executemany(f"INSERT INTO t_{name} VALUES (?, ?, ?)", rows)
     con.execute(f"CREATE TYPE everything AS ({', '.join(f'f_{name} d_{name}' for name in NAMES)})")
     con.execute(f"CREATE {kind} TABLE t_row (id int PRIMARY KEY, v everything)")
-    con.execute("CREATE TABLE u_row (LIKE t_row)")
     con.execute("INSERT INTO t_row VALUES (1, ?)", [tuple(SAMPLES[name][0] for name in NAMES)])
+    for name in [*NAMES, "row"] if with_copies else ():
+        con.execute(f"CREATE TABLE u_{name} (LIKE t_{name})")
 
 
 def texts(con, prefix="t"):

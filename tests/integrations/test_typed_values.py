@@ -1,6 +1,6 @@
 """Every type of every manifest in Arrow, Parquet and Dask."""
 
-from contextlib import closing
+from contextlib import ExitStack, closing
 
 import pandas as pd
 import pyarrow as pa
@@ -48,14 +48,11 @@ def test_parquet(tmp_path):
 
 
 def test_dask(tmp_path):
-    base = free_ports(4).start
-    write_cluster(tmp_path, InitPlan(nodes=2, sql_port=base, cluster_port=base + 2))
-    with (
-        local_cluster.running(tmp_path) as cluster,
-        closing(cluster.connect(0)) as con,
-        closing(cluster.connect(1)) as other,
-    ):
-        url, con.autocommit = f"exdb://{cluster.address(0)}/", True
+    base = free_ports(6).start
+    write_cluster(tmp_path, InitPlan(nodes=3, sql_port=base, cluster_port=base + 3))
+    with local_cluster.running(tmp_path) as cluster, ExitStack() as stack:
+        nodes = [stack.enter_context(closing(cluster.connect(node))) for node in range(3)]
+        url, con = f"exdb://{cluster.address(0)}/", nodes[0]
         con.execute("SET synchronous_commit = remote_apply")
         create(con, "DISTRIBUTED")
         expected = texts(con)
@@ -64,9 +61,9 @@ def test_dask(tmp_path):
             frame = read_table(url, f"t_{name}").compute(scheduler="sync")
             con.execute(f"DELETE FROM t_{name}")
             write_table(frame, url, f"t_{name}")
-        here, there = texts(con), texts(other)
-        assert {name: sorted(here[name] + there[name]) for name in expected} == expected
+        held = list(map(texts, nodes))
+        assert {name: sorted(row for one in held for row in one[name]) for name in expected} == expected
         con.execute("CREATE DISTRIBUTED TABLE names (name citext PRIMARY KEY)")
         for case in (str.lower, str.upper):
             write_table(pd.DataFrame({"name": [case(f"name{n}") for n in range(20)]}), url, "names")
-        assert sum(len(one.execute("TABLE names").fetchall()) for one in (con, other)) == 20
+        assert sum(len(one.execute("TABLE names").fetchall()) for one in nodes) == 20

@@ -97,7 +97,7 @@ class _Range(_RangeImpl):  # type: ignore[misc]  # the base depends on the versi
 
 class _MultiRange(ranges.AbstractMultiRangeImpl[Any]):
     def bind_processor(self, dialect: Any) -> _Processor:
-        return _range_text
+        return lambda value: _range_text([value] if isinstance(value, ranges.Range) else value)
 
 
 def _range_text(value: Any) -> Any:

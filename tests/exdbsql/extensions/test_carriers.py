@@ -112,7 +112,7 @@ def test_log_checkpoint_backup_and_dump(tmp_path):
 
     exdbsql.connect(tmp_path / "db").close()
     with closing(opened(tmp_path / "db")) as database, closing(database.connect()) as con:
-        create(con)
+        create(con, with_copies=False)
         expected = texts(con)
     with closing(opened(tmp_path / "db")) as database, closing(database.connect()) as con:
         assert texts(con) == expected
