@@ -13,6 +13,7 @@ from exdbsql.common.result import ColumnInfo
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.stored_names import schema_of
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -20,6 +21,8 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.type_names import stored_type_sql
 
 
 def create_table_as(session: CommandSession, transaction: Transaction, statement: CreateTableAs) -> int:
@@ -42,7 +45,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
     rows = session.run_nested(transaction, query, values) if statement.with_data else []
     types = [
-        str(planned.type) if is_user_defined(planned.type.element or planned.type) else _type_text(column)
+        stored_type_sql(planned.type) if _has_own_text(planned.type.element or planned.type) else _type_text(column)
         for column, planned in zip(columns, query.statement.columns or (), strict=True)
     ]
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
@@ -71,6 +74,10 @@ def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[Pla
     except NeedsTypedPlan:
         query = query.typed_for(statement.parameters)
     return query, query.bind(statement.parameters)
+
+
+def _has_own_text(kind: SqlType) -> bool:
+    return is_user_defined(kind) or bool(listing("types", kind.name))
 
 
 def _type_text(column: ColumnInfo) -> str:

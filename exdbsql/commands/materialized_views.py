@@ -22,6 +22,7 @@ from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.references import shown_text
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.type_names import stored_type_sql
 
 
 def materialize(session: CommandSession, statement: Materialize) -> tuple[str, int]:
@@ -66,7 +67,9 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
         raise ProgrammingError("too many column names were specified", sqlstate=sqlstate.SYNTAX_ERROR)
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
     types = (column.type and column.type.represented_as for column in columns)
-    parts = ", ".join(f"{quote_name(name)} {kind}" for name, kind in zip(names, types, strict=True))
+    parts = ", ".join(
+        f"{quote_name(name)} {kind and stored_type_sql(kind)}" for name, kind in zip(names, types, strict=True)
+    )
     resolved, _ = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
     (made,) = parse_ddl(resolved, session.dictionary.all_types)
     assert isinstance(made, CreateView)

@@ -24,6 +24,10 @@ def skip_notices(statement: ddl.DdlStatement, before: Dictionary, after: Diction
             yield from _existing_relation(name, before, after)
         case ddl.CreateSchema(name=name, if_not_exists=True) if name in before.schemas:
             yield _exists(f'schema "{name}"', states.DUPLICATE_SCHEMA)
+        case ddl.CreateExtension(name=name, if_not_exists=True) if name in before.extensions:
+            yield _exists(f'extension "{bare_name(name)}"', states.DUPLICATE_OBJECT)
+        case ddl.DropExtension(names=names, if_exists=True):
+            yield from _absent("extension", names, before.extensions)
         case ddl.AlterType(name=name, action=ddl.AddLabel(label=label, if_not_exists=True)):
             if before.types.get(name) == after.types.get(name):
                 yield _exists(f'enum label "{label}"', states.DUPLICATE_OBJECT)

@@ -34,6 +34,7 @@ from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
 from exdbsql.schema.model.row_types import row_type
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
+from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.session.session import Session
 
 Decoder = Callable[[bytes], Any]
@@ -129,7 +130,9 @@ class ParsedStatement(Statement):
             self.text = self.text if self.word == "CALL" else without_arguments(self.text, unused)
         try:
             if declared:
-                casts = {n: f"(${n + 1}::{session.names.shown_sql(str(kind))})" for n, kind in declared.items()}
+                casts = {
+                    n: f"(${n + 1}::{session.names.shown_sql(stored_type_sql(kind))})" for n, kind in declared.items()
+                }
                 self.text, shifts = replace_placeholders(self.text, casts)
                 self._shifts += shifts
             inferred = self._plan(session) if self.text else []

@@ -5,14 +5,17 @@ from dataclasses import dataclass
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from exdbsql.schema.base.declared_settings import DeclaredSetting
+from exdbsql.schema.base.identifiers import quote_name
 
 _PACKAGE: Final = "exdbsql.extensions"
 
+Field = Literal["types", "functions", "operators", "operator_classes", "relations", "refused"]
 
-@dataclass(frozen=True, slots=True)
+
+@dataclass(frozen=True, slots=True, eq=False)
 class Manifest:
     """The `MANIFEST` in a folder's ``__init__``.
 
@@ -25,6 +28,8 @@ class Manifest:
         operators: the symbols of its operators.
         operator_classes: the names of its operator classes.
         trigger_functions: the keys of ``triggers.TRIGGER_FUNCTIONS``. Every database has them.
+        relations: the names of the relations of pg_catalog that it supplies.
+        scalar_method: the index method of all its operator classes, if they are the defaults for core types.
         refused: the names of functions that PostgreSQL's version has and this one lacks. A call raises 0A000.
     """
 
@@ -38,6 +43,8 @@ class Manifest:
     operator_classes: tuple[str, ...] = ()
     settings: tuple[DeclaredSetting, ...] = ()
     trigger_functions: tuple[str, ...] = ()
+    relations: tuple[str, ...] = ()
+    scalar_method: str | None = None
     refused: tuple[str, ...] = ()
 
     def load(self, module: str, attribute: str) -> Any:
@@ -51,3 +58,28 @@ def manifests() -> tuple[Manifest, ...]:
     """Return the manifests of all folders, ordered by folder."""
     folders = sorted(one.name for one in pkgutil.iter_modules(import_module(_PACKAGE).__path__) if one.ispkg)
     return tuple(import_module(f"{_PACKAGE}.{folder}").MANIFEST for folder in folders)
+
+
+@cache
+def extensions() -> dict[str, Manifest]:
+    """Return the manifests that CREATE EXTENSION accepts, by name."""
+    return {one.name: one for one in manifests() if one.version is not None}
+
+
+def listing(field: Field, name: str) -> tuple[Manifest, ...]:
+    """Return the manifests that list a name in a field."""
+    return _listings(field).get(name, ())
+
+
+@cache
+def _listings(field: Field) -> dict[str, tuple[Manifest, ...]]:
+    found: dict[str, tuple[Manifest, ...]] = {}
+    for one in manifests():
+        found |= {name: (*found.get(name, ()), one) for name in getattr(one, field)}
+    return found
+
+
+def install_hint(manifest: Manifest) -> str:
+    """Return the hint for a member of an extension that a statement cannot see."""
+    name = quote_name(manifest.name)
+    return f"It belongs to the extension {name}. Run CREATE EXTENSION {name}, or add its schema to the search path."

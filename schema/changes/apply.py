@@ -8,6 +8,8 @@ from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.composite_changes import with_current_types
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
+from exdbsql.schema.changes.extension_changes import EXTENSION_CHANGES
+from exdbsql.schema.changes.extension_uses import require_extensions
 from exdbsql.schema.changes.index_changes import create_index, drop_indexes
 from exdbsql.schema.changes.materialized_views import MATERIALIZED_VIEW_CHANGES, with_materialized_views
 from exdbsql.schema.changes.namespace_changes import NAMESPACE_CHANGES
@@ -101,6 +103,8 @@ def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
         return change_access(dictionary, stmt)[0]
     if type(stmt) in NAMESPACE_CHANGES:
         return NAMESPACE_CHANGES[type(stmt)](dictionary, stmt)
+    if type(stmt) in EXTENSION_CHANGES:
+        return EXTENSION_CHANGES[type(stmt)](dictionary, stmt)
     if isinstance(stmt, CreateTableLike):
         raise NotSupportedError(
             "LIKE in a list of definitions is not supported", hint="Execute each statement separately."
@@ -110,4 +114,6 @@ def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
     if made is dictionary:
         return made
-    return with_owners(dictionary, with_followers(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)
+    made = with_owners(dictionary, with_followers(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)
+    require_extensions(dictionary, made)
+    return made

@@ -28,12 +28,13 @@ _AFFECTED: Final = {
     "type": (("types",), ("name", "type")),
     "schema": (("schemas",), ("schema",)),
     "database": (("databases",), ("database",)),
+    "extension": (("extensions",), ("extension",)),
 }
 """For each kind of name, the parts that hold it and the terms by which entries refer to it."""
 
 
 def moved(dictionary: "Dictionary", **renames: Mapping[str, str]) -> "Dictionary":
-    """The dictionary with new stored names. The keywords are relation, type, schema and database."""
+    """The dictionary with new stored names. The keywords are relation, type, schema, database and extension."""
     taken = dictionary.relation_names()
     for name in sorted(renames.get("relation", {}).values()):
         require_new_relation(name, taken)
@@ -60,7 +61,7 @@ def _affected(dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]
 class _Move:
     def __init__(self, dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]) -> None:
         self._dictionary = dictionary
-        self._renames = {"type": {}, "schema": {}, "database": {}, "relation": {}, **renames}
+        self._renames = {"type": {}, "schema": {}, "database": {}, "relation": {}, "extension": {}, **renames}
 
     def name(self, name: str, kind: str = "relation") -> str:
         return self._renames.get(kind, self._renames["relation"]).get(name, name)
@@ -75,6 +76,9 @@ class _Move:
                 key = key._replace(schema=self.name(key.schema, "schema"))
             case "view_options":
                 key = self.name(key[0]), key[1]
+            case "extensions":
+                key = self.name(key, "extension")
+                value = value._replace(name=key, schema=self.name(value.schema, "schema"))
             case "schemas" | "databases":
                 key = self.name(key, part[:-1])
             case _:

@@ -94,9 +94,12 @@ def _with_schemas_renamed(dictionary: "Dictionary", schemas: dict[str, str], dat
     explicit = replace(
         dictionary.access, objects=dictionary.access.objects.updated(lists)
     )  # initial lists vary by name
-    return moved(
-        replace(dictionary, access=explicit), relation=relations, type=types, schema=schemas, database=databases
-    )
+    extensions = {
+        name: stored_schema(databases.get(database := split_name(name)[0], database), bare_name(name))
+        for name in _extensions_in(dictionary, schemas)
+    }
+    renames = {"relation": relations, "type": types, "schema": schemas, "database": databases, "extension": extensions}
+    return moved(replace(dictionary, access=explicit), **renames)
 
 
 def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dictionary":
@@ -104,6 +107,7 @@ def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dicti
     for name in gone:
         dictionary.access.require_owner(statement.role, require_schema(dictionary, name))
         members = [*members_of(dictionary, {name}), *(f"function {one}" for one in routines_in(dictionary, {name}))]
+        members += [f"extension {one}" for one in _extensions_in(dictionary, {name})]
         if members and not statement.cascade:
             raise ProgrammingError(
                 f"cannot drop schema {name} because other objects depend on it",
@@ -112,6 +116,12 @@ def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dicti
                 hint="Use DROP ... CASCADE to drop the dependent objects too.",
             )
     return _without_schemas(dictionary, gone) if gone else dictionary
+
+
+def _extensions_in(dictionary: "Dictionary", schemas: Collection[str]) -> tuple[str, ...]:
+    return tuple(
+        sorted(name for schema in schemas for name in dictionary.structure.keys(("schema", schema), "extensions"))
+    )
 
 
 def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictionary":
@@ -123,6 +133,7 @@ def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictio
     for kind, drop in drops:
         made = made.with_ddl(drop(tuple(key.name for key in members if key.kind == kind), True, True))
     made = without_routines(made, routines_in(made, gone), cascade=True)
+    made = made.with_ddl(ddl.DropExtension(_extensions_in(made, gone), True, True))
     access = replace(
         made.access,
         objects=made.access.objects.without(ObjectKey("schema", name) for name in gone),
@@ -201,10 +212,13 @@ def _create_database(dictionary: "Dictionary", statement: ddl.CreateDatabase) ->
 
 
 def _schemas_of(dictionary: "Dictionary", database: str, verb: str) -> list[str]:
-    """The schemas of a database, and the name under which it keeps default privileges for all of them."""
+    """The schemas of a database, with pg_catalog and the name under which it keeps default privileges for all of them."""
     if not database:
         raise NotSupportedError(f"cannot {verb} the default database")
-    return [stored_schema(database, ""), *sorted(dictionary.structure.keys(("database", database), "schemas"))]
+    return [
+        *(stored_schema(database, name) for name in ("", "pg_catalog")),
+        *sorted(dictionary.structure.keys(("database", database), "schemas")),
+    ]
 
 
 def _alter_database(dictionary: "Dictionary", statement: ddl.AlterDatabase) -> "Dictionary":

@@ -41,6 +41,7 @@ from exdbsql.schema.model.access import (
 )
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
+    DropExtension,
     DropMaterializedView,
     DropSchema,
     DropSequence,
@@ -277,6 +278,8 @@ class _Changes(RoleChanges):
             if names := tuple(key.name for key in owned if key.kind == kind):
                 # Dropping a type's columns rewrites rows, which only DROP TYPE itself does.
                 self.dictionary = self.dictionary.with_ddl(drop(names, True, action.cascade and kind != "type"))
+        extensions = tuple(key.name for key in owned if key.kind == "extension")
+        self.dictionary = self.dictionary.with_ddl(DropExtension(extensions, True, False))
         schemas = tuple(key.name for key in owned if key.kind == "schema" and bare_name(key.name) != PUBLIC_SCHEMA)
         self.dictionary = self.dictionary.with_ddl(DropSchema(schemas, True, action.cascade))
         self.access = self.dictionary.access

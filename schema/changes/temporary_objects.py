@@ -39,11 +39,12 @@ def merged_dictionary(below: "Dictionary", temporary: "Dictionary") -> "Dictiona
 def with_borrowed(temporary: "Dictionary", below: "Dictionary", statement: DdlStatement) -> "Dictionary":
     """The dictionary on which a statement about temporary objects runs.
 
-    It borrows the permanent types and schemas, and the permanent routines, sequences and indexes whose names the statement would use or take.
+    It borrows the permanent types, schemas and extensions, and the permanent routines, sequences and indexes whose names the statement would use or take.
     Some of these are found by name alone, so temporary ones must get other names.
     """
     tables = {*temporary.tables, *([statement.table.name] if isinstance(statement, CreateTable) else ())}
-    made = _with_routines(replace(temporary, types=below.types, schemas=below.schemas), below, temporary)
+    made = replace(temporary, types=below.types, schemas=below.schemas, extensions=below.extensions)
+    made = _with_routines(made, below, temporary)
     while True:
         after = made.with_ddl(statement)
         made = _with_routines(made, below, after, *_using_expressions(statement))
@@ -94,6 +95,7 @@ def without_borrowed(made: "Dictionary") -> "Dictionary":
     return replace(
         made,
         types=EMPTY_MAP,
+        extensions=EMPTY_MAP,
         routines=made.routines.without(name for name, group in made.routines.items() if not group[0].is_temporary),
         sequences=made.sequences.without(name for name, one in made.sequences.items() if one.id > 0),
         indexes=made.indexes.without(name for name, one in made.indexes.items() if one.table not in made.tables),

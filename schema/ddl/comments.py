@@ -10,21 +10,20 @@ from exdbsql.schema.model.table import CommentKey
 from exdbsql.schema.types.token_reader import TokenReader
 
 _WHOLE = ("table", "index", "sequence", "type", "view")
-_BUILT_IN = (("schema", "public"), ("extension", "plpgsql"), ("extension", "pg_stat_statements"))
 
 
 def read_comment(reader: TokenReader) -> DdlStatement:
     """What follows COMMENT."""
     reader.expect("on")
     target = tuple(token.value for token in (reader.peek(), reader.peek(1)) if token is not None)
-    if target in _BUILT_IN and reader.accept(target[0]):
+    if target == ("schema", "public") and reader.accept("schema"):
         reader.name()
-        _read_text(reader)
+        read_comment_text(reader)
         return NoEffect("COMMENT")
     if kind := reader.accept_one_of(*ROUTINE_KINDS):
-        return CommentOnRoutine(read_routine_name(reader, kind.value), _read_text(reader))
+        return CommentOnRoutine(read_routine_name(reader, kind.value), read_comment_text(reader))
     if reader.accept("trigger"):
-        return CommentOnTrigger(*read_trigger_name(reader), _read_text(reader))
+        return CommentOnTrigger(*read_trigger_name(reader), read_comment_text(reader))
     if whole := reader.accept_one_of(*_WHOLE):
         key = CommentKey(whole.value.upper(), read_relation_name(reader))
     elif reader.accept("domain"):
@@ -43,10 +42,11 @@ def read_comment(reader: TokenReader) -> DdlStatement:
         key = CommentKey("CONSTRAINT", read_relation_name(reader), name)
     else:
         raise unsupported_object(reader, "COMMENT ON", None)
-    return CommentOn(key, _read_text(reader))
+    return CommentOn(key, read_comment_text(reader))
 
 
-def _read_text(reader: TokenReader) -> str | None:
+def read_comment_text(reader: TokenReader) -> str | None:
+    """Consume IS and the text. An empty text removes the comment, as NULL does."""
     reader.expect("is")
     if reader.accept("null"):
         return None

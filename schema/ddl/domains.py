@@ -21,7 +21,7 @@ from exdbsql.schema.model.expressions import (
 )
 from exdbsql.schema.types.domain_types import Domain, DomainCheck
 from exdbsql.schema.types.token_reader import TokenReader
-from exdbsql.schema.types.type_names import is_built_in, read_declared_type
+from exdbsql.schema.types.type_names import is_built_in, read_declared_type, unreserved_folder
 
 
 def read_create_domain(reader: TokenReader) -> CreateDomain:
@@ -106,7 +106,8 @@ def _with_constraint(reader: TokenReader, domain: Domain) -> Domain:
 
 
 def _independent(reader: TokenReader, expression: str) -> str:
-    if referenced_sequences(expression) or not all(map(is_built_in, referenced_types(expression))):
+    types = (name for name in referenced_types(expression) if name in reader.types or not unreserved_folder(name))
+    if referenced_sequences(expression) or not all(map(is_built_in, types)):
         raise reader.not_supported("a sequence or a user-defined type in the definition of a domain")
     return expression
 

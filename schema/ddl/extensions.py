@@ -1,44 +1,101 @@
-"""Parses CREATE and DROP EXTENSION for the extensions that every database already has."""
+"""Parses the statements on extensions."""
 
+from functools import partial
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.manifests import manifests
-from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.base.manifests import extensions
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, sibling_name
+from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists
-from exdbsql.schema.ddl.unsupported import unsupported_object
+from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.ddl_statements import NoEffect
+from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.types.token_reader import TokenReader
 
 _BUILT_IN: Final = ("plpgsql", "pg_stat_statements")
+"""Every database has them, and no statement changes them."""
 
 
-def read_create_extension(reader: TokenReader, start: Token) -> NoEffect:
-    """Consume the statement from the word EXTENSION on."""
-    name = reader.peek(4 if reader.next_is("extension", "if", "not", "exists") else 1)
-    if name is None or name.value not in (*_BUILT_IN, *(one.name for one in manifests() if one.version)):
-        raise unsupported_object(reader, "create", start)
-    reader.accept("extension")
-    if not read_if_not_exists(reader) and name.value == "plpgsql":
+def read_extension_statement(reader: TokenReader) -> ddl.DdlStatement | None:
+    """The next statement if it is one of this module's. Otherwise nothing is consumed."""
+    if reader.accept("create", "extension"):
+        return _read_create(reader)
+    if reader.accept("alter", "extension"):
+        return _read_alter(reader)
+    if reader.accept("drop", "extension"):
+        return _read_drop(reader)
+    if reader.accept("comment", "on", "extension"):
+        name, text = _read_name(reader), read_comment_text(reader)
+        return ddl.NoEffect("COMMENT") if name in _BUILT_IN else ddl.CommentOnExtension(name, text)
+    return None
+
+
+def _read_name(reader: TokenReader) -> str:
+    token = reader.peek()
+    return reader.name() if token is not None and token.value in _BUILT_IN else reader.schema_name()
+
+
+def _read_version(reader: TokenReader) -> str:
+    token = reader.peek()
+    return reader.take().value if token is not None and token.kind is TokenKind.STRING else reader.name("a version")
+
+
+def _read_create(reader: TokenReader) -> ddl.DdlStatement:
+    if_not_exists, token = read_if_not_exists(reader), reader.peek()
+    if token is not None and token.value in _BUILT_IN:
+        return _read_built_in(reader, if_not_exists=if_not_exists)
+    name = reader.schema_name()
+    if bare_name(name) not in extensions():
+        hint = f"The available extensions are {', '.join(sorted([*extensions(), *_BUILT_IN]))}."
+        raise reader.not_supported(f'the extension "{bare_name(name)}"', at=token, hint=hint)
+    reader.accept("with")
+    options: dict[str, str] = {}
+    while option := reader.accept_one_of("schema", "version", "cascade"):
+        if option.value in options:
+            with reader.at(option):
+                raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+        read = reader.schema_name if option.is_word("schema") else partial(_read_version, reader)
+        options[option.value] = "" if option.is_word("cascade") else read()
+    if "schema" not in options and isinstance(reader, ResolvingReader):
+        reader.add_schema_clause(name)
+    schema = options.get("schema") or sibling_name(name, PUBLIC_SCHEMA)
+    return ddl.CreateExtension(name, schema, options.get("version"), if_not_exists)
+
+
+def _read_built_in(reader: TokenReader, *, if_not_exists: bool) -> ddl.NoEffect:
+    if reader.name() == "plpgsql" and not if_not_exists:
         raise ProgrammingError('extension "plpgsql" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
-    reader.name()
     reader.accept("with")
     while option := reader.accept_one_of("schema", "version", "cascade"):
         if not option.is_word("cascade") and reader.take().kind is TokenKind.SYMBOL:
             raise reader.syntax_error()
-    return NoEffect("CREATE EXTENSION")
+    return ddl.NoEffect("CREATE EXTENSION")
 
 
-def read_drop_extension(reader: TokenReader) -> NoEffect:
-    """What follows DROP EXTENSION. Only built-in extensions exist, and they stay."""
-    if_exists = read_if_exists(reader)
-    names = [reader.name("an extension")]
+def _read_alter(reader: TokenReader) -> ddl.DdlStatement:
+    name = _read_name(reader)
+    if reader.accept("update"):
+        version = _read_version(reader) if reader.accept("to") else None
+        if name not in _BUILT_IN:
+            return ddl.AlterExtension(name, None, version)
+        if version is None:
+            return ddl.NoEffect("ALTER EXTENSION")
+    if name in _BUILT_IN:
+        raise reader.not_supported(f"altering the extension {name}")
+    if word := reader.accept_one_of("add", "drop"):
+        raise reader.not_supported(f"ALTER EXTENSION ... {word.value.upper()}", at=word)
+    reader.expect("set", "schema")
+    return ddl.AlterExtension(name, reader.schema_name(), None)
+
+
+def _read_drop(reader: TokenReader) -> ddl.DropExtension:
+    if_exists, names = read_if_exists(reader), [_read_name(reader)]
     while reader.accept_symbol(","):
-        names.append(reader.name("an extension"))
-    reader.accept_one_of("cascade", "restrict")
+        names.append(_read_name(reader))
+    cascade = not reader.accept("restrict") and reader.accept("cascade")
     for name in () if if_exists else names:
         if name in _BUILT_IN:
             raise reader.not_supported(f"dropping the extension {name}")
-        raise ProgrammingError(f'extension "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
-    return NoEffect("DROP EXTENSION")
+    return ddl.DropExtension(tuple(name for name in names if name not in _BUILT_IN), if_exists, cascade)

@@ -18,7 +18,7 @@ from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
 from exdbsql.schema.ddl.domains import read_alter_domain, read_create_domain
-from exdbsql.schema.ddl.extensions import read_create_extension, read_drop_extension
+from exdbsql.schema.ddl.extensions import read_extension_statement
 from exdbsql.schema.ddl.indexes import read_create_index
 from exdbsql.schema.ddl.materialized_views import read_materialized_view_statement
 from exdbsql.schema.ddl.member_names import with_member_names
@@ -135,6 +135,8 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
         raise _not_ddl(reader)
     if found := read_routine_statement(reader) or read_trigger_statement(reader) or read_namespace_statement(reader):
         return found
+    if found := read_extension_statement(reader):
+        return found
     if (found := read_materialized_view_statement(reader)) is not None:
         return with_member_names(found)
     reader.take()
@@ -150,8 +152,6 @@ def _not_ddl(reader: TokenReader) -> ProgrammingError:
 
 
 def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
-    if reader.next_is("extension"):
-        return read_create_extension(reader, start)
     if reader.next_is("index") or reader.next_is("unique", "index"):
         return read_create_index(reader)
     if reader.accept("type"):
@@ -234,8 +234,6 @@ def _read_comment(reader: TokenReader, start: Token) -> DdlStatement:
 
 
 def _read_drop(reader: TokenReader, start: Token) -> DdlStatement | None:
-    if reader.accept("extension"):
-        return read_drop_extension(reader)
     if reader.accept("table"):
         names, if_exists, cascade = _read_dropped(reader)
         return DropTable(names, if_exists, cascade)

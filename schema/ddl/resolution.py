@@ -43,7 +43,7 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
         references += (one._replace(start=start + one.start, end=start + one.end) for one in relations)
     for reference in references:
         reader.resolve(reference)
-    for start, end in reader.slices if names.dictionary.routines else ():
+    for start, end in reader.slices if names.dictionary.routines or names.extensions else ():
         for call in _calls(text[start:end]):
             reader.resolve_call(call, start)
     return replaced(text, reader.replacements), None if reader.replacements else statement

@@ -4,22 +4,33 @@ from collections.abc import Sequence
 from typing import Final
 
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name, stored_schema
+from exdbsql.schema.base.manifests import install_hint, listing
+from exdbsql.schema.base.stored_names import (
+    PUBLIC_SCHEMA,
+    SYSTEM_SCHEMAS,
+    TEMPORARY_SCHEMA,
+    bare_name,
+    schema_of,
+    stored_schema,
+)
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.changes.routine_uses import call_name
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.references import Reference
 from exdbsql.schema.model.routine_lookup import matching, not_unique
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.search_path import STORED_PATH, Names, missing_schema
 from exdbsql.schema.model.stored_calls import Call
-from exdbsql.schema.sqlstate import DUPLICATE_DATABASE, INVALID_TABLE_DEFINITION, UNDEFINED_OBJECT
+from exdbsql.schema.sqlstate import DUPLICATE_DATABASE, INVALID_TABLE_DEFINITION, UNDEFINED_FUNCTION, UNDEFINED_OBJECT
 from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.type_names import invisible_type, names_folder_type, unreserved_folder
 
 _CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "trigger")
 _KINDS: Final = (
     *("table", "view", "sequence", "index", "type", "domain", "schema", "database", "column", "constraint"),
     *_CODE_KINDS,
+    "extension",
 )
 
 
@@ -51,6 +62,16 @@ class ResolvingReader(TokenReader):
         if found := [one for one in names.routines(call.parts) if one.takes(call.arguments)]:
             if found[0].name != call.parts[-1] or len(call.parts) > 2:
                 self.replacements[span] = (call_name if len(call.parts) > 1 else quote_name)(found[0].name)
+        elif installed := [one for one in listing("functions", call.parts[-1]) if one.name in names.extensions]:
+            *_, schema, name = None, *call.parts
+            if schema is None and resolver().is_built_in_function(name):
+                return
+            if not any(names.reaches(one, schema) for one in installed):
+                message, hint = f"function {'.'.join(call.parts)} does not exist", install_hint(installed[0])
+                raise ProgrammingError(
+                    message, sqlstate=UNDEFINED_FUNCTION, hint=hint, position=span[0], statement=self.text
+                )
+            self.replacements[span] = f"pg_catalog.{quote_name(name)}"
         elif (
             len(call.parts) == 1
             and not names.routines(call.parts)
@@ -114,6 +135,12 @@ class ResolvingReader(TokenReader):
         self.note_name(stored, (name,), start, self.previous_end())
         return stored
 
+    def add_schema_clause(self, extension: str) -> None:
+        """Name the schema of a new extension at the end of the statement, unless it is public."""
+        names, end = self._names, self.previous_end()
+        if extension not in names.dictionary.extensions and (schema := schema_of(names.new(("-",)))) != PUBLIC_SCHEMA:
+            self.replacements[end, end] = f" SCHEMA {quote_name(schema)}"
+
     def database_name(self, *, new: bool = False) -> str:
         """Consume the name of a database. The logged text calls the default database DEFAULT."""
         start, name = self.offset, self.name("a database name")
@@ -133,12 +160,17 @@ class ResolvingReader(TokenReader):
             parts = (".".join(parts),)  # sequence functions also find a name with dots that lacks its quotes
             reference = reference._replace(parts=parts)
         with self.at(reference.start):
+            if reference.kind == "type" and names_folder_type(parts, self.types):
+                self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[-1])}"
+                return
             stored = reference.stored(names)
             is_catalog = reference.kind == "relation" and len(parts) == 1 and parts[0].startswith("pg_")
             if is_catalog and not names.is_relation(stored):
                 self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[0])}"
                 return
             if reference.kind == "type" and stored not in names.dictionary.all_types:
+                if (folder := unreserved_folder(parts[-1])) is not None:
+                    raise invisible_type(parts, folder)
                 if reference.stored(Names(names.dictionary, STORED_PATH)) in names.dictionary.types:
                     raise ProgrammingError(f'type "{parts[-1]}" does not exist', sqlstate=UNDEFINED_OBJECT)
                 return

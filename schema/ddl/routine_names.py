@@ -12,7 +12,7 @@ from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.routine_types import UNRESERVED_TYPES, user_type_text
 from exdbsql.schema.model.routines import Argument, Mode, RoutineName
 from exdbsql.schema.types.token_reader import TokenReader
-from exdbsql.schema.types.type_names import is_built_in, read_declared_type
+from exdbsql.schema.types.type_names import is_built_in, read_declared_type, read_folder_type, stored_type_sql
 
 ROUTINE_KINDS: Final = ("function", "procedure", "routine", "aggregate")
 _SECOND_WORDS: Final = ("precision", "varying", "with", "without", "array", "default", "order")
@@ -106,6 +106,8 @@ def read_type_text(reader: TokenReader) -> str:
         reader.take()
         reader.expect("type")
         return f"{quote_name(table)}.{quote_name(column)}%TYPE"
+    if last.value not in UNRESERVED_TYPES and (found := read_folder_type(reader)) is not None:
+        return stored_type_sql(found.unconstrained) + _read_brackets(reader)
     if length == 1 or first.value == "pg_catalog":
         if last.value in UNRESERVED_TYPES:
             for _ in range(length):

@@ -9,11 +9,8 @@ from exdbsql.schema.types.token_reader import TokenReader
 
 _SUPPORTED: Final = (
     *("table", "index", "view", "sequence", "type", "temporary", "schema", "database"),
-    *("function", "procedure", "aggregate", "trigger"),
+    *("function", "procedure", "aggregate", "trigger", "extension"),
 )
-_HINTS: Final = {
-    "extension": "Extensions cannot be loaded. gen_random_uuid() is built in.",
-}
 _OTHERS: Final = (
     "access method", "default privileges", "event trigger", "foreign data wrapper",
     "foreign table", "large object", "operator class", "operator family", "text search configuration",
@@ -26,8 +23,8 @@ def unsupported_object(reader: TokenReader, command: str, at: Token | None) -> N
     """The error for `command`, such as CREATE, followed by the kind of object that comes next."""
     while reader.accept_one_of("or", "replace", "trusted", "procedural"):
         pass
-    kind = next((kind for kind in (*_HINTS, *_OTHERS) if reader.next_is(*kind.split())), "")
-    hint = _HINTS.get(kind)
+    kind = next((kind for kind in _OTHERS if reader.next_is(*kind.split())), "")
+    hint = None
     if not kind and (token := reader.peek()) is not None:
         kind = token.value.lower()
         hint = None if kind in _SUPPORTED else did_you_mean(kind, _SUPPORTED)

@@ -35,6 +35,7 @@ PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "view": _TABLE,
     "sequence": ("SELECT", "UPDATE", "USAGE"),
     "type": ("USAGE",),
+    "extension": (),
     "schema": ("USAGE", "CREATE"),
     "database": ("CREATE", "TEMPORARY", "CONNECT"),
     **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),

@@ -307,6 +307,42 @@ class AccessChange(Statement):
 
 
 @dataclass(frozen=True, slots=True)
+class CreateExtension(Statement):
+    """``CREATE EXTENSION``. The stored name of an extension has the form of a schema's."""
+
+    name: str
+    schema: str
+    version: str | None
+    if_not_exists: bool
+
+
+@dataclass(frozen=True, slots=True)
+class AlterExtension(Statement):
+    """``ALTER EXTENSION ... SET SCHEMA``, or ``UPDATE`` if `schema` is None."""
+
+    name: str
+    schema: str | None
+    version: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class DropExtension(Statement):
+    """``DROP EXTENSION``."""
+
+    names: tuple[str, ...]
+    if_exists: bool
+    cascade: bool
+
+
+@dataclass(frozen=True, slots=True)
+class CommentOnExtension(Statement):
+    """``COMMENT ON EXTENSION``."""
+
+    name: str
+    text: str | None
+
+
+@dataclass(frozen=True, slots=True)
 class CreateSchema(Statement):
     """``CREATE SCHEMA``."""
 
@@ -456,6 +492,7 @@ class CommentOnTrigger(Statement):
 
 RoutineStatement: TypeAlias = CreateRoutine | AlterRoutine | DropRoutine | CommentOnRoutine
 TriggerStatement: TypeAlias = CreateTrigger | AlterTrigger | DropTrigger | CommentOnTrigger
+ExtensionStatement: TypeAlias = CreateExtension | AlterExtension | DropExtension | CommentOnExtension
 Drop: TypeAlias = DropTable | DropIndex | DropSequence | DropView
 NamespaceStatement: TypeAlias = (
     CreateSchema | AlterSchema | DropSchema | SetSchema | CreateDatabase | AlterDatabase | DropDatabase
@@ -482,6 +519,7 @@ DdlStatement: TypeAlias = (
     | NoEffect
     | AccessChange
     | NamespaceStatement
+    | ExtensionStatement
     | RoutineStatement
     | TriggerStatement
 )

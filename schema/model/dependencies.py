@@ -8,6 +8,7 @@
 | ``("column", table, c)``, ``("constraint", table, c)`` | the existence of one column or constraint |
 | ``("owner", table)`` | the owner of a table |
 | ``("type", n)``, ``("schema", n)``, ``("database", n)``, ``("role", n)`` | that object |
+| ``("extension", n)`` | the existence of an extension, which its text may merely seem to use |
 | ``("routine", n)`` | the overloads of a name, apart from their bodies, or that there are none |
 
 The terms "id", "key name", "constraint name", "parent", "materialized", "indexed calls" and "all fields" only serve to
@@ -17,13 +18,23 @@ find entries.
 """
 
 from collections.abc import Iterable, Iterator
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, bare_name, schema_of, split_name, stored_name
+from exdbsql.schema.base.manifests import extensions, listing
+from exdbsql.schema.base.stored_names import (
+    PUBLIC_SCHEMA,
+    SEPARATOR,
+    bare_name,
+    schema_of,
+    split_name,
+    stored_name,
+    stored_schema,
+)
 from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.expressions import referenced_sequences, referenced_types
+from exdbsql.schema.model.extensions import mentioned_extensions
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.queries import read_relations, types_in_query
 from exdbsql.schema.model.references import Reference, code_references, expression_references
@@ -58,7 +69,10 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
     """The terms of an entry that its fields give."""
     if part in ("tables", "sequences", "views", "types", "routines"):
         yield "schema", schema_of(key)
+    yield from (_extension_term(key, one.extension) for one in declared_members(part, value))
     match part:
+        case "extensions":
+            yield from (("schema", value.schema), ("database", split_name(key)[0]))
         case "tables":
             yield from _table_terms(value)
         case "types":
@@ -86,13 +100,59 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
             yield "routine", key.stored_name
             yield from _role_terms(value.owner, value.grants)
         case "objects":
-            yield key.kind if key.kind in ("schema", "database") else "name", key.name
+            yield key.kind if key.kind in ("schema", "database", "extension") else "name", key.name
             yield from _role_terms(value.owner, value.grants)
         case "defaults":
             yield ("schema", key.schema) if bare_name(key.schema) else ("database", split_name(key.schema)[0])
             yield from _role_terms(key.role, value)
         case "view_options":
             yield "name", key[0]
+
+
+def _extension_term(user: str, extension: str) -> Term:
+    return "extension", stored_schema(split_name(user)[0], extension)
+
+
+class Member(NamedTuple):
+    """A type or an operator class of an extension, in a field of a definition.
+
+    Attributes:
+        name: empty for the default operator class, which the column's type may or may not need.
+        place: column, field, domain or index; empty for a routine.
+        part: the name of the column or field.
+    """
+
+    extension: str
+    name: str
+    owner: Any
+    place: str = ""
+    part: str = ""
+
+
+def declared_members(part: str, value: Any) -> Iterator[Member]:
+    """The members of extensions that the fields of an entry name."""
+    typed: list[tuple[SqlType, str, str]] = []
+    if part == "tables":
+        typed = [(one.type, "column", one.name) for one in value.columns if one.domain is None]
+    elif part == "types" and isinstance(value, Composite):
+        typed = [(one.type, "field", one.name) for one in value.members if one.domain is None]
+    elif part == "types" and isinstance(value, Domain):
+        typed = [(value.base, "domain", "")]
+    for declared, place, name in typed:
+        if not is_user_defined(kind := declared.element or declared):
+            yield from _types(kind.name, value, place, name)
+    for routine in value if part == "routines" else ():
+        for text in (one for one in routine.types if one.startswith("pg_catalog.")):
+            yield from _types(text.removeprefix("pg_catalog.").removesuffix("[]"), routine)
+    for column in value.columns if part == "indexes" else ():
+        name = column.operator_class
+        for one in listing("operator_classes", name) if name else extensions().values():
+            if one.version and one.scalar_method in ((None, value.method) if name else (value.method,)):
+                yield Member(one.name, name or "", value, "index", column.name)
+
+
+def _types(name: str, owner: Any, *place: str) -> Iterator[Member]:
+    return (Member(one.name, name, owner, *place) for one in listing("types", name) if one.version)
 
 
 def _table_terms(table: Table) -> Iterator[Term]:
@@ -135,6 +195,7 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
     for stored in texts_of(part, value):
         database = split_name(key)[0]
         yield from (("routine", call.stored(database)) for call in calls_in(stored.text))
+        yield from (_extension_term(key, name) for name in mentioned_extensions(stored.text))
         yield from [("indexed calls", "")] * (part == "indexes" and bool(calls_in(stored.text)))
         for reference in code_references(stored.text) if part in ("routines", "triggers") else ():
             yield from _reference_terms(reference, database)

@@ -27,6 +27,7 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differences
+from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.lookups import Lookup, Term
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of
 from exdbsql.schema.model.relation_names import RelationNames
@@ -103,6 +104,7 @@ class Dictionary:
         databases: the default settings of each database. The default database is "".
         routines: by name, all overloads in the order of their creation.
         triggers: by table or view, in the order of their names.
+        extensions: the installed ones of all databases, by name.
     """
 
     tables: PersistentMap[str, Table] = field(default_factory=PersistentMap)
@@ -119,6 +121,7 @@ class Dictionary:
     databases: PersistentMap[str, Mapping[str, str]] = field(default_factory=lambda: PersistentMap({"": {}}))
     routines: PersistentMap[str, tuple[Routine, ...]] = field(default_factory=PersistentMap)
     triggers: PersistentMap[str, tuple[Trigger, ...]] = field(default_factory=PersistentMap)
+    extensions: PersistentMap[str, Extension] = field(default_factory=PersistentMap)
     # A copy inherits the lookups of its original, and brings them up to date when it first uses them.
     _structure: Lookup = field(default=Lookup(structural_terms), compare=False, repr=False)
     _references: Lookup = field(default=Lookup(textual_terms), compare=False, repr=False)
@@ -126,7 +129,7 @@ class Dictionary:
     _preview: "tuple[DdlStatement, Dictionary] | None" = field(default=None, init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
-        for part in (*_MAPS, *_CODE):
+        for part in (*_MAPS, *_CODE, "extensions"):
             if type(entries := getattr(self, part)) is not PersistentMap:
                 object.__setattr__(self, part, persistent(entries))
 
@@ -269,6 +272,8 @@ class Dictionary:
         `sides` names the two dictionaries in those lines.
         """
         schemas = [f"schema {name} exists on one side only" for name in sorted(self.schemas ^ other.schemas)]
+        changed = {one.name for one in {*self.extensions.values()} ^ {*other.extensions.values()}}
+        schemas += [f"extension {name} differs, or exists on one side only" for name in sorted(changed)]
         return list(map(without_prefixes, schemas + differences(self._definitions(), other._definitions(), sides)))
 
     def _definitions(self) -> Definitions:
@@ -343,6 +348,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     terms = {} if for_client else dictionary.references.terms
     references = [[*entry, list(map(list, named))] for entry, named in sorted(terms.items())]
     code = {part: sorted(getattr(dictionary, part).items()) for part in _CODE}
+    extensions = sorted(map(list, dictionary.extensions.values()))
     # Released clients cannot read this field in a table.
     unenforced = {
         name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
@@ -350,6 +356,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     return {
         **({"unenforced": sorted(unenforced)} if unenforced else {}),
         **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
+        **({"extensions": extensions} if extensions else {}),
         **({"references": references} if references else {}),
         **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
         **({"databases": databases} if databases != {"": {}} else {}),
@@ -378,6 +385,7 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
         routines = map(routines_from_wire, packed.get("routines", ()))
         triggers = map(triggers_from_wire, packed.get("triggers", ()))
         made = Dictionary(
+            extensions=PersistentMap({one.name: one for one in map(Extension._make, packed.get("extensions", ()))}),
             routines=PersistentMap({group[0].name: group for group in routines}),
             triggers=PersistentMap({group[0].relation: group for group in triggers}),
             tables=PersistentMap({table.name: table for table in tables}),

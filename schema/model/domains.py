@@ -13,6 +13,7 @@ from exdbsql.schema.model.expressions import with_renamed_column
 from exdbsql.schema.model.table import Check, Column, Table, TableKind
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.nested_types import has_field_domains
+from exdbsql.schema.types.type_names import stored_type_sql
 
 VALUE: Final = "value"
 """The name of the tested value in a domain's constraints."""
@@ -55,7 +56,7 @@ def as_table(domain: Domain) -> Table:
 
 def create_domain_sql(domain: Domain) -> str:
     """The CREATE DOMAIN statement."""
-    parts = [f"CREATE DOMAIN {domain} AS {domain.base}"]
+    parts = [f"CREATE DOMAIN {domain} AS {stored_type_sql(domain.base)}"]
     if domain.default is not None:
         parts.append(f"DEFAULT {domain.default}")
     if domain.not_null:

@@ -12,6 +12,7 @@ from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.extensions import create_extension_sql
 from exdbsql.schema.model.printer import add_foreign_key_sql, check_sql
 from exdbsql.schema.model.routine_printer import routine_name_sql
 from exdbsql.schema.model.routine_script import triggers_sql
@@ -45,7 +46,7 @@ class DumpScript:
         return {name: made for name, made in sorted(objects.items()) if split_name(name)[0] == self._database}
 
     def before_rows(self) -> Iterator[str]:
-        """Schemas, types, routines, sequences, tables, indexes and views."""
+        """Schemas, extensions, types, routines, sequences, tables, indexes and views."""
         yield from _SETTINGS
         yield from ["SET check_function_bodies = off;"] * bool(self._dictionary.routines)
         yield "BEGIN;"  # a cluster accepts a unique index on a LOCAL or DISTRIBUTED table only with its table
@@ -53,6 +54,8 @@ class DumpScript:
         if PUBLIC_SCHEMA not in schemas:
             yield "DROP SCHEMA public;"
         yield from (f"CREATE SCHEMA {quote_name(name)};" for name in sorted(schemas) if name != PUBLIC_SCHEMA)
+        for extension in self._own(self.names.dictionary.extensions).values():
+            yield from create_extension_sql(extension, stored=False)
         own = self._dictionary
         types = {
             name: replace(made, checks=tuple(check for check in made.checks if check.is_valid))
@@ -122,7 +125,8 @@ class DumpScript:
         for view, option in sorted(access.view_options):
             if view in own.views:
                 yield f"ALTER VIEW {self.names.qualified(view)} SET ({option} = true);"
-        keys = [key for key in access.objects if key.kind != "database" and split_name(key.name)[0] == self._database]
+        keys = [key for key in access.objects if split_name(key.name)[0] == self._database]
+        keys = [key for key in keys if key.kind not in ("database", "extension")]
         for key in sorted(keys, key=lambda key: (key.kind == "sequence", key)):  # a sequence may follow its table
             yield from self._object_privileges(key)
         for scope, grants in sorted(access.defaults.items()):

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from exdbsql.schema.model import wire
 from exdbsql.schema.model.access import Acl, DefaultsKey, Grant, ObjectKey, role_from_wire, role_to_wire
+from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.table import CommentKey
 from exdbsql.schema.types.sql_types import SqlType
@@ -34,6 +35,7 @@ _TO_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "comments": str,
     "routines": definitions_to_wire,
     "triggers": definitions_to_wire,
+    "extensions": list,
     "roles": role_to_wire,
     "objects": lambda acl: [acl.owner, sorted(map(list, acl.grants))],
     "defaults": lambda grants: sorted(map(list, grants)),
@@ -49,6 +51,7 @@ _FROM_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "comments": str,
     "routines": routines_from_wire,
     "triggers": triggers_from_wire,
+    "extensions": Extension._make,
     "roles": role_from_wire,
     "objects": lambda packed: Acl(packed[0], _grants(packed[1])),
     "defaults": _grants,

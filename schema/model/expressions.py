@@ -151,7 +151,7 @@ def referenced_types(expression: str) -> frozenset[str]:
 
 def types_below(root: nodes.Node) -> frozenset[str]:
     """The types, other than built-in ones, in a tree."""
-    names = (name.parts for name in find_all(root, nodes.TypeName))
+    names = (name.parts for name in find_all(root, nodes.TypeName) if name.parts[:-1] != ("pg_catalog",))
     return frozenset(parts[-1] for parts in names if parts[0] == "public" or not is_built_in(parts[-1]))
 
 

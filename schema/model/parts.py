@@ -19,7 +19,7 @@ Entry = tuple[str, Any]
 
 DEFINITION_PARTS: Final = (
     *("databases", "schemas", "types", "tables", "indexes", "sequences", "views", "comments"),
-    *("routines", "triggers"),
+    *("routines", "triggers", "extensions"),
 )
 ACCESS_PARTS: Final = ("roles", "objects", "defaults", "view_options")
 PARTS: Final = DEFINITION_PARTS + ACCESS_PARTS
@@ -41,6 +41,7 @@ def parts_of(dictionary: "Dictionary") -> tuple[Part, ...]:
             d.comments,
             d.routines,
             d.triggers,
+            d.extensions,
         ),
         *(access.roles, access.objects, access.defaults, access.view_options),
     )

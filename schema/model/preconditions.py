@@ -40,6 +40,7 @@ _NOUNS: Final = {
     "schemas": "schema",
     "indexes": "index",
     "routines": "routine",
+    "extensions": "extension",
     "code": "a routine or type",
     "routine indexes": "an index that calls a routine",
     "triggers": "the triggers of",
@@ -134,7 +135,7 @@ def _needs(after: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterat
     yield from (term for term in terms if term[0] not in _ONLY_FOR_LOOKUPS)
     if part == "indexes" and new is not None and _calls_routine(after, key):
         yield "code", ""
-    if part in ("routines", "types"):
+    if part in ("routines", "types", "extensions"):
         yield "routine indexes", ""
     if part == "roles" and new is not None:
         yield from (("members", of) for of in new.member_of if old is None or of not in old.member_of)
@@ -158,7 +159,7 @@ def _provided(before: Dictionary, part: str, key: Any, old: Any, new: Any) -> It
         yield "name", key
     if part in ("tables", "views"):
         yield "columns", key
-    if part in ("types", "schemas", "databases", "roles"):
+    if part in ("types", "schemas", "databases", "roles", "extensions"):
         yield _NOUNS[part], key
     if part == "routines":
         yield "routine", key
@@ -191,6 +192,8 @@ def _guarded_objects(part: str, key: Any, old: Any, new: Any) -> Iterator[Object
         yield from (Routine(trigger.function).key for trigger in new or ())
     if part == "schemas":
         yield from (ObjectKey("schema", key), database_key(key))
+    if part == "extensions":
+        yield from (ObjectKey("extension", key), database_key(key))
     if part == "databases":
         yield ObjectKey("database", key)
     if part == "comments":
@@ -254,7 +257,7 @@ def _state(dictionary: Dictionary, term: Term) -> tuple[int, Any]:
         case "type":
             return _entry_state(dictionary, "types", name)
         case "code":
-            parts = [(part, sorted(getattr(dictionary, part).items())) for part in ("routines", "types")]
+            parts = [(part, sorted(getattr(dictionary, part).items())) for part in ("routines", "types", "extensions")]
             return 0, [value_to_wire(part, value) for part, entries in parts for _, value in entries]
         case "routine indexes":
             indexes = (
@@ -264,7 +267,7 @@ def _state(dictionary: Dictionary, term: Term) -> tuple[int, Any]:
         case "routine":
             overloads = dictionary.routines.get(name, ())
             return 0, [[one.kind, one.signature, one.result, one.volatility] for one in overloads] or None
-        case "schema" | "database":
+        case "schema" | "database" | "extension":
             return 0, _exists(dictionary, ObjectKey(word, name)) or None
         case "role":
             return (access.roles[name].id, True) if name in access.roles else _NOTHING

@@ -30,6 +30,7 @@ from exdbsql.schema.model.table_rules import default_check_name, has_unique_key
 from exdbsql.schema.types.composite_types import Composite, create_composite_sql
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
+from exdbsql.schema.types.type_names import stored_type_sql
 
 
 def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: Iterable[Sequence] = ()) -> str:
@@ -213,7 +214,7 @@ def column_sql(column: Column, table: Table, sequence: Sequence | None) -> str:
     """The definition of a column. `sequence` belongs to its identity."""
     primary = table.declared_primary_key
     in_primary_key = primary is not None and column.name in primary.columns
-    parts = [quote_name(column.name), str(column.domain or column.type)]
+    parts = [quote_name(column.name), stored_type_sql(column.domain or column.type)]
     if column.collation is not None:
         parts.append(f"COLLATE {quote_name(column.collation)}")
     if column.default is not None:

@@ -7,12 +7,13 @@ from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name, quote_text
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, split_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.model.extensions import with_shown_members
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.search_path import STORED_PATH, Names, split_identifiers
 from exdbsql.schema.model.stored_calls import calls_in, trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
-from exdbsql.schema.types.type_names import is_built_in
+from exdbsql.schema.types.type_names import is_built_in, names_folder_type
 
 _IDENTIFIERS: Final = (TokenKind.WORD, TokenKind.QUOTED_NAME)
 _BEFORE_STRINGS: Final = RESERVED_WORDS | {"zone", "escape", "uescape", "value", "before", "after", "by"}
@@ -118,22 +119,27 @@ def shown_text(text: str, names: Names, *, query: bool = False) -> str:
     stored_names = Names(known, STORED_PATH)
 
     def shown(reference: Reference) -> str | None:
-        if reference.kind == "qualifier":
+        if reference.kind == "qualifier" or (reference.kind == "type" and reference.parts[:-1] == ("pg_catalog",)):
             return None
         stored = reference.stored(stored_names)
         exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)
         return names.shown(stored) if exists else None
 
-    text = _rewritten(text, shown, query=query)
+    text = _rewritten(_with_qualified_members(text, stored_names), shown, query=query)
     calls = ((call, call.stored(names.path.database)) for call in (calls_in(text) if known.routines else ()))
-    return replaced(
-        text,
-        {
-            (call.start, call.end): names.shown_routine(stored, qualified=len(call.parts) > 1)
-            for call, stored in calls
-            if stored in known.routines
-        },
-    )
+    routines = {
+        (call.start, call.end): names.shown_routine(stored, qualified=len(call.parts) > 1)
+        for call, stored in calls
+        if stored in known.routines
+    }
+    return with_shown_members(replaced(text, routines), names)
+
+
+def _with_qualified_members(text: str, names: Names) -> str:
+    """A schema file names the types of folders as its author wrote them. This gives them their stored spelling."""
+    types = (one for one in expression_references(tokenize(text)) if one.kind == "type")
+    found = (one for one in types if names_folder_type(one.parts, names.types))
+    return replaced(text, {(one.start, one.end): f"pg_catalog.{quote_name(one.parts[-1])}" for one in found})
 
 
 def names_in_string(text: str, name: str) -> list[Reference]:

@@ -10,6 +10,7 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type, user_type_name, user_type_text
 from exdbsql.schema.model.routines import Argument, Routine, RoutineName
+from exdbsql.schema.types.type_names import stored_type_sql
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -26,7 +27,7 @@ def resolved_type(dictionary: "Dictionary", text: str) -> str:
             raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
         column = table.column(name)
         if (own := user_type(column)) is None:
-            return str(column.type.unconstrained)
+            return stored_type_sql(column.type.unconstrained)
         return user_type_text(own.name) + "[]" * (column.domain is None and column.type.is_array)
     if (missing := missing_type(dictionary, text)) is not None:
         hint = did_you_mean(missing, (*dictionary.types, *dictionary.tables))

@@ -7,7 +7,7 @@ from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.types.pseudo_types import OBJECT_IDENTIFIERS
-from exdbsql.schema.types.type_names import is_built_in
+from exdbsql.schema.types.type_names import is_built_in, unreserved_folder
 
 SIMPLE_RANGES: Final = ("anyrange", "anymultirange")
 COMPATIBLE_RANGES: Final = ("anycompatiblerange", "anycompatiblemultirange")
@@ -21,7 +21,9 @@ UNRESERVED_TYPES: Final = (*PSEUDO_TYPES, "refcursor", *OBJECT_IDENTIFIERS)
 
 def user_type_text(stored: str) -> str:
     """The text for a user-defined type, or for the row type of a relation."""
-    return ("public." if is_built_in(stored) or stored in UNRESERVED_TYPES else "") + quote_name(stored)
+    return (
+        "public." if is_built_in(stored) or stored in UNRESERVED_TYPES or unreserved_folder(stored) else ""
+    ) + quote_name(stored)
 
 
 @text_cache(1024)
@@ -37,5 +39,5 @@ def shown_type(text: str) -> str:
     """A type as messages name it."""
     name = user_type_name(text)
     if name is None:
-        return text.replace("bpchar", "character")
+        return text.removeprefix("pg_catalog.").replace("bpchar", "character")
     return quote_name(without_prefixes(name)) + "[]" * text.endswith("[]")

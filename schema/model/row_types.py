@@ -3,6 +3,7 @@
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
+from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, split_name, stored_name
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
@@ -17,7 +18,10 @@ if TYPE_CHECKING:
 def row_type_name(relation: str) -> str:
     """The name of a relation's row type. It has an explicit prefix if it could be taken for a built-in type."""
     is_ambiguous = SEPARATOR not in relation and (
-        relation in TYPES.by_name or is_built_in(relation) or relation.endswith("[]")
+        bool(listing("types", relation))
+        or relation in TYPES.by_name
+        or is_built_in(relation)
+        or relation.endswith("[]")
     )
     return SEPARATOR.join(("", "", PUBLIC_SCHEMA, relation)) if is_ambiguous else relation
 

@@ -1,6 +1,6 @@
 """Prints a dictionary as a DDL script in dependency order.
 
-The order is databases, schemas, types, sequences, tables with their indexes, sequence owners, views, triggers and
+The order is databases, schemas, extensions, types, sequences, tables with their indexes, sequence owners, views, triggers and
 comments. A table follows the tables that it references. Foreign keys that close a cycle are added at the end.
 :mod:`exdbsql.schema.model.routine_script` places the routines.
 """
@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, stored_schema
+from exdbsql.schema.model.extensions import create_extension_sql
 from exdbsql.schema.model.printer import (
     add_foreign_key_sql,
     comment_sql,
@@ -84,7 +85,8 @@ def _namespaces_sql(dictionary: "Dictionary") -> list[str]:
     implied = {stored_schema(name, PUBLIC_SCHEMA) for name in dictionary.databases}
     script = [f"CREATE DATABASE {quote_name(name)};" for name in sorted(dictionary.databases) if name]
     script += [f"DROP SCHEMA {quote_name(name)};" for name in sorted(implied - dictionary.schemas)]
-    return script + [f"CREATE SCHEMA {quote_name(name)};" for name in sorted(dictionary.schemas - implied)]
+    script += [f"CREATE SCHEMA {quote_name(name)};" for name in sorted(dictionary.schemas - implied)]
+    return script + [sql for _, one in sorted(dictionary.extensions.items()) for sql in create_extension_sql(one)]
 
 
 def tables_in_order(tables: Mapping[str, Table]) -> tuple[list[Table], list[tuple[str, ForeignKey]]]:

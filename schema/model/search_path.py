@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import fold, quote_name, quote_text, truncate_name
+from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
     SEPARATOR,
@@ -21,9 +22,11 @@ from exdbsql.schema.base.stored_names import (
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
+from exdbsql.schema.model.extensions import with_shown_members
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import find_type, relation_of
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.type_names import TypeScope
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -114,6 +117,31 @@ class Names:
     def _is_usable(self, schema: str) -> bool:
         key = ObjectKey("schema", stored_schema(self.path.database, schema))
         return key.name in self.dictionary.schemas and self.dictionary.access.allows(self.path.user, key, "USAGE")
+
+    @cached_property
+    def extensions(self) -> dict[str, str]:
+        """The schema of each extension of the database, by their own names. A stored text sees those of all databases."""
+        path, installed = self.path, self.dictionary.extensions.values()
+        own = (one for one in installed if path.is_stored or split_name(one.name)[0] == path.database)
+        return {bare_name(one.name): bare_name(one.schema) for one in own}
+
+    def reaches(self, folder: Manifest, schema: str | None) -> bool:
+        """Whether a name with this qualifier can mean a member of a folder."""
+        if folder.version is None:
+            return schema in (None, "pg_catalog")
+        note_names(folder.name)
+        if (own := self.extensions.get(folder.name)) is None:
+            return False
+        if self.path.is_stored or "pg_catalog" in (schema, schema or own):
+            return True
+        return own in self.searched if schema is None else schema == own and self._is_usable(own)
+
+    def qualifier(self, folder: Manifest, name: str) -> str:
+        """The schema and the dot that a member of a folder needs under this path, if any."""
+        known, schema = self.dictionary, self.extensions.get(folder.name, "pg_catalog")
+        holders = (known.types, known.routines, known.tables) if folder.version else (known.types,)
+        is_hidden = any(one in holder for one in self.candidates((name,)) for holder in holders)
+        return "" if self.reaches(folder, None) and not is_hidden else f"{quote_name(schema)}."
 
     def is_temporary(self, stored: str) -> bool:
         """Whether a stored name belongs to a temporary relation."""
@@ -260,14 +288,17 @@ class Names:
             is_member = stored not in known.types and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
             return quote_name(bare_name(stored)) if is_member else self.shown(stored)
 
-        return _QUOTED_STORED.sub(show, text)
+        return with_shown_members(_QUOTED_STORED.sub(show, text), self)
 
 
-class _VisibleTypes(Mapping[str, SqlType]):
+class _VisibleTypes(TypeScope):
     """The value of `Names.types`. It resolves a name when it is looked up."""
 
     def __init__(self, names: Names) -> None:
         self._names = names
+
+    def reaches(self, folder: Manifest, schema: str | None) -> bool:
+        return self._names.reaches(folder, schema)
 
     def __getitem__(self, spelling: str) -> SqlType:
         names = self._names

@@ -25,7 +25,7 @@ from exdbsql.schema.model.table import (
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
 from exdbsql.schema.types.sql_types import SqlType, enum_type
-from exdbsql.schema.types.type_names import parse_declared_type, parse_type
+from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql
 
 
 def table_to_wire(table: Table) -> list[Any]:
@@ -52,7 +52,7 @@ def type_to_wire(enum: SqlType) -> list[Any]:
     if enum.is_composite or (isinstance(enum, Domain) and _has_structure(enum.base)):
         return [structure_to_wire(enum)]
     if isinstance(enum, Domain):
-        return [enum.name, str(enum.base), enum.not_null, enum.default, list(map(list, enum.checks))]
+        return [enum.name, stored_type_sql(enum.base), enum.not_null, enum.default, list(map(list, enum.checks))]
     return [enum.name, list(enum.labels or ())]
 
 
@@ -217,7 +217,7 @@ def _key_from_wire(packed: Any) -> UniqueKey:
 def column_to_wire(column: Column) -> list[Any]:
     """name, type, NOT NULL, default, generation expression, identity; the collation if there is one."""
     identity = column.identity.value if column.identity else None
-    declared = (structure_to_wire if _has_structure(column.type) else str)(column.domain or column.type)
+    declared = (structure_to_wire if _has_structure(column.type) else stored_type_sql)(column.domain or column.type)
     packed = [column.name, declared, column.not_null, column.default, column.generated]
     return [*packed, identity, column.collation] if column.collation else [*packed, identity]
 

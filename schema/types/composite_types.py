@@ -11,6 +11,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values.conversion import mismatch
 from exdbsql.schema.values.record import Record, Shape, split_record
 
@@ -104,7 +105,8 @@ def wrong_field_count(target: SqlType, count: int) -> ProgrammingError:
 def create_composite_sql(made: Composite) -> str:
     """The CREATE TYPE statement."""
     fields = (
-        f"{quote_name(one.name)} {one.declared}" + (f" COLLATE {quote_name(one.collation)}" if one.collation else "")
+        f"{quote_name(one.name)} {stored_type_sql(one.declared)}"
+        + (f" COLLATE {quote_name(one.collation)}" if one.collation else "")
         for one in made.members
     )
     return f"CREATE TYPE {made} AS ({', '.join(fields)})"

@@ -10,7 +10,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
-from exdbsql.schema.types.type_names import parse_type
+from exdbsql.schema.types.type_names import parse_type, stored_type_sql
 
 
 def is_user_defined(t: SqlType) -> bool:
@@ -85,7 +85,7 @@ def converts_to(old: SqlType, new: SqlType) -> bool:
 def structure_to_wire(t: SqlType) -> Any:
     """A type with all its parts, as plain lists. A built-in type is its text."""
     if not is_user_defined(t.element or t):
-        return str(t)
+        return stored_type_sql(t)
     if t.element is not None:
         return ["array", structure_to_wire(t.element)]
     if isinstance(t, Domain):

@@ -11,7 +11,7 @@ from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import RECORD, SqlType
 from exdbsql.schema.types.token_reader import TokenReader
-from exdbsql.schema.types.type_names import read_declared_type
+from exdbsql.schema.types.type_names import read_declared_type, stored_type_sql
 
 VOID: Final = SqlType("void")
 """Its only value is the empty string."""
@@ -61,4 +61,4 @@ def parse_routine_type(text: str, types: Mapping[str, SqlType]) -> SqlType:
 
 def routine_type_text(t: SqlType) -> str:
     """The canonical text of a type in a routine's definition: with stored names and without modifiers."""
-    return str(t.unconstrained)
+    return stored_type_sql(t.unconstrained)

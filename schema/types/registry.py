@@ -192,6 +192,10 @@ class TypeRegistry:
                     self.register(definitions, manifest.package)
         return self._by_folder[manifest.package]
 
+    def of(self, manifest: Manifest | None) -> tuple[TypeDefinition, ...]:
+        """The types of a folder, or the core types for None."""
+        return self._by_folder[""] if manifest is None else self.load(manifest)
+
     def by_oid(self, oid: int) -> TypeDefinition | None:
         """The type that has this OID, or whose array type has it. An unknown OID loads all folders."""
         return self._by_oid.get(oid) or next((one for one in self if oid and oid in (one.oid, one.array_oid)), None)

@@ -3,14 +3,17 @@
 The registry and `_MISSING` list the names. The parser handles names that have several words or parameters.
 """
 
-from collections.abc import Mapping
+from abc import abstractmethod
+from collections.abc import Mapping, Sequence
 from functools import cache
 from types import MappingProxyType
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.identifiers import did_you_mean, quote_name
+from exdbsql.schema.base.manifests import Manifest, install_hint, listing
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.stored_names import SEPARATOR
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types import sql_types as t
@@ -28,6 +31,8 @@ _TEMPORAL: Final = ("time", "timestamp", "timestamptz")
 _INTERVAL_UNITS: Final = ("year", "month", "day", "hour", "minute", "second")
 _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
 _WITH_PARAMETERS: Final = (*_NUMERIC, *_TEXT_WITH_LENGTH, *_TEMPORAL, "interval", "double precision", "float")
+_RESERVED: Final = ("timetz", "bit", "varbit", "tsvector", "tsquery")
+"""The only types of folders whose names no user-defined type can have. Stored data may use all the other names."""
 
 # Types of PostgreSQL, and habits from other databases, with what to use instead.
 _MISSING: Final[dict[str, str | None]] = {
@@ -61,8 +66,50 @@ _ELSEWHERE: Final[dict[str, str]] = {
 
 
 def is_built_in(name: str) -> bool:
-    """Whether a folded name means a type that every database has, or one of PostgreSQL's that we lack."""
-    return name in TYPES.by_spelling or name in _WITH_PARAMETERS or name in _MISSING
+    """Whether a folded name means a type that every database has, and is thus no name for a user-defined one."""
+    if listing("types", name):
+        return name in _RESERVED
+    return name in TYPES.by_spelling or name in _WITH_PARAMETERS or name in _MISSING or name in _RESERVED
+
+
+class TypeScope(Mapping[str, SqlType]):
+    """User-defined types, in a place where not all extensions are visible. Any other mapping hides none."""
+
+    @abstractmethod
+    def reaches(self, folder: Manifest, schema: str | None) -> bool:
+        """Whether a name with this qualifier can mean a member of a folder."""
+
+
+def unreserved_folder(name: str) -> Manifest | None:
+    """The folder with a type of this name or its array, if a user-defined type may have the name too."""
+    own = name.removeprefix("_")
+    return None if own in _RESERVED else next(iter(listing("types", own)), None)
+
+
+def names_folder_type(parts: Sequence[str], types: Mapping[str, SqlType]) -> bool:
+    """Whether ``[schema.]name`` means the type of an `unreserved_folder`.
+
+    A user-defined type takes precedence. So does the row type of a relation, but only over the type of an extension.
+    """
+    schema, folder = parts[-2] if len(parts) > 1 else None, unreserved_folder(parts[-1])
+    if folder is None or (isinstance(types, TypeScope) and not types.reaches(folder, schema)):
+        return False
+    own = types.get(SEPARATOR.join(parts[-2:])) or (types.get(parts[-1]) if schema == "public" else None)
+    is_row_type = getattr(own, "source", "type") != "type"
+    return own is None or (is_row_type and schema is None and folder.version is None)
+
+
+def invisible_type(parts: Sequence[str], folder: Manifest) -> ProgrammingError:
+    """The error for the type of a folder that a name does not reach."""
+    hint = folder.version and install_hint(folder)
+    return ProgrammingError(f'type "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
+
+
+def stored_type_sql(declared: SqlType) -> str:
+    """A type as stored text names it. A qualifier keeps the type of a folder apart from a user's type of its name."""
+    definition = None if isinstance(declared, Domain) else (declared.element or declared).definition
+    is_unreserved = definition is not None and unreserved_folder(definition.short_name) is not None
+    return "pg_catalog." * is_unreserved + str(declared)
 
 
 def parse_type(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
@@ -94,8 +141,11 @@ def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO
     token = reader.peek()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         raise reader.syntax_error(expected="a type")
-    found = reader.user_type(is_built_in)
+    found = read_folder_type(reader) or reader.user_type(is_built_in)
     if found is None:
+        if (folder := unreserved_folder((parts := _next_name(reader))[-1])) is not None:
+            with reader.at(token):
+                raise invisible_type(parts, folder)
         _read_schema(reader, token)
         with reader.at(reader.peek() or token):
             name = reader.take()
@@ -105,6 +155,24 @@ def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO
     if isinstance(found, Domain):
         raise reader.not_supported("an array of a domain", at=token, hint="Use a domain over an array.")
     return array_of(found)
+
+
+def _next_name(reader: TokenReader) -> tuple[str, ...]:
+    first, dot, last = map(reader.peek, range(3))
+    is_qualified = dot is not None and dot.is_symbol(".")
+    return tuple(token.value for token in (first, last)[: 1 + is_qualified] if token is not None)
+
+
+def read_folder_type(reader: TokenReader) -> SqlType | None:
+    """Consume the type of an `unreserved_folder` with its modifiers, if one comes next."""
+    parts, start = _next_name(reader), reader.offset
+    if not names_folder_type(parts, reader.types):
+        return None
+    *_, name = (reader.take() for _ in range(2 * len(parts) - 1))
+    if parts[0] != "pg_catalog":
+        reader.replacements[start, name.end] = f" pg_catalog.{quote_name(name.value)}"
+    with reader.at(name):
+        return read_plain_type(reader, name)
 
 
 def _read_schema(reader: TokenReader, token: Token) -> str | None:
@@ -138,7 +206,7 @@ def read_plain_type(reader: TokenReader, token: Token) -> SqlType:
     name = token.value
     if name in TYPES.by_spelling:
         return _registered(reader, token)
-    if name.startswith("_") and name[1:] in TYPES.by_short_name and is_built_in(name[1:]):
+    if name.startswith("_") and name[1:] in TYPES.by_short_name and (is_built_in(name[1:]) or unreserved_folder(name)):
         element = read_plain_type(reader, token._replace(value=name[1:]))
         return array_of(element)
     if name in _NUMERIC:
@@ -273,6 +341,9 @@ def _unknown(reader: TokenReader, token: Token) -> Exception:
     hint = (
         f'did you mean "{_ELSEWHERE[name]}"?'
         if name in _ELSEWHERE
-        else did_you_mean(name, (*TYPES.by_spelling, *_WITH_PARAMETERS, *filter(str.isprintable, reader.types)))
+        else did_you_mean(
+            name,
+            (*filter(is_built_in, tuple(TYPES.by_spelling)), *_WITH_PARAMETERS, *filter(str.isprintable, reader.types)),
+        )
     )
     return ProgrammingError(f'type "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)

@@ -63,6 +63,11 @@ _SCHEMAS = _Kind(
     "SELECT nspname AS schema, pg_get_userbyid(nspowner) AS owner FROM pg_namespace "
     "WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY 1",
 )
+_EXTENSIONS = _Kind(
+    "extension",
+    "SELECT extname AS extension, extversion AS version, nspname AS schema, obj_description(e.oid, 'pg_extension') "
+    "AS comment FROM pg_extension e JOIN pg_namespace n ON n.oid = extnamespace ORDER BY 1",
+)
 _TYPES = f"""
 SELECT nspname AS schema, typname AS type,
     CASE typtype WHEN 'e' THEN 'enum' WHEN 'c' THEN 'composite' ELSE 'domain' END AS kind,
@@ -186,6 +191,11 @@ def list_roles(context: Context, argument: str) -> None:
 def list_schemas(context: Context, argument: str) -> None:
     """``\\dn [PATTERN]``"""
     _list(context, _SCHEMAS, argument)
+
+
+def list_extensions(context: Context, argument: str) -> None:
+    """``\\dx [PATTERN]``"""
+    _list(context, _EXTENSIONS, argument)
 
 
 def list_types(context: Context, argument: str) -> None:
@@ -363,6 +373,7 @@ COMMANDS = (
     Command("ds", "[PATTERN]", "list sequences", GROUP, list_sequences, ("sequences",)),
     Command("dn", "[PATTERN]", "list schemas", GROUP, list_schemas),
     Command("dT", "[PATTERN]", "list enums, domains and composite types", GROUP, list_types),
+    Command("dx", "[PATTERN]", "list extensions", GROUP, list_extensions),
     Command("du", "[PATTERN]", "list roles", GROUP, list_roles),
     Command("dp", "[PATTERN]", "list owners and privileges", GROUP, list_privileges, (), "table"),
     Command("sql", "NAME", "show the DDL of a table or view", GROUP, show_sql, ("schema",), "table"),

@@ -4,6 +4,7 @@ import re
 from functools import partial
 from typing import Any, Final
 
+from exdbsql.schema.base.manifests import manifests
 from exdbsql.shell.commands.describe import GROUP, fits_in
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.execution import executor
@@ -47,7 +48,8 @@ def _built_in(pattern: str) -> list[tuple[Any, ...]]:
             "SETOF " * bool(one.rows) + ("record" if len(one.rows or ()) > 1 else _type_name(one.result)),
             ", ".join(map(_type_name, one.args)),
         )
-        for name, overloads in REGISTRY.functions.items()
+        for entries in (REGISTRY, *(REGISTRY.of(one) for one in manifests() if one.version is None))
+        for name, overloads in entries.functions.items()
         if fits_in(pattern, "pg_catalog", name)
         for one in overloads
     }

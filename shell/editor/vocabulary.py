@@ -35,6 +35,8 @@ def function_names() -> tuple[str, ...]:
     from exdbsql.engine.query.binder.special_functions import FORMS
     from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
     from exdbsql.engine.query.functions.registry import REGISTRY
+    from exdbsql.schema.base.manifests import manifests
 
     names = {*REGISTRY.functions, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS}
+    names.update(name for one in manifests() for name in one.functions)
     return tuple(dict.fromkeys((*_FUNCTIONS.split(), *sorted(name for name in names if not name.startswith("pg_")))))

@@ -34,7 +34,6 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import find_all
-from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import BYTEA, INTERVAL, NUMERIC, TIME, SqlType
 
 Bind = Callable[[ExpressionBinder, Any], Expr]
@@ -82,7 +81,7 @@ def _checked(bind: Bind, binder: ExpressionBinder, node: syntax.Expression) -> E
         if kind.is_record:
             if not (isinstance(node, syntax.Call) and binder.clause == "functions in FROM"):
                 LEVEL_1.refuse(_ROWS)
-        elif kind.name not in allow_list.TYPES and kind.name in TYPES.by_name:
+        elif kind.name not in allow_list.TYPES and kind.definition is not None:
             LEVEL_1.refuse(f"the type {kind.name}")
     if binder.clause in ("LIMIT", "OFFSET") and used_rels(bound):
         LEVEL_1.refuse(f"a column in {binder.clause}")

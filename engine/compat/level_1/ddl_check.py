@@ -33,7 +33,7 @@ _FORMS: Final = {
     "* after the name of a table": r"(alter table (if exists )?|create (unique )?index [^(]*\bon )\S+ (\. \S+ )*\*",
     "ALTER SEQUENCE ... SET LOGGED": r"alter sequence .* set (un)?logged$",
     "ALTER DEFAULT PRIVILEGES for functions": r"(as role .*)?alter default privileges .* on (functions|routines) ",
-    "DROP EXTENSION": r"drop extension ",
+    "ALTER EXTENSION": r"alter extension ",
     "this form of CREATE EXTENSION": r"create extension (?!(if not exists plpgsql( with schema pg_catalog)?"
     r"|if not exists pg_stat_statements( with schema public)?|pg_stat_statements)$)",
 }
@@ -44,6 +44,8 @@ _FEATURES: Final = {
     "AlterView.column": "renaming a column of a view",
     **dict.fromkeys(("CreateRoutine", "AlterRoutine", "DropRoutine", "CommentOnRoutine"), "DDL on a routine"),
     **dict.fromkeys(("CreateTrigger", "AlterTrigger", "DropTrigger", "CommentOnTrigger"), "DDL on a trigger"),
+    **{f"{verb}Extension": f"{verb.upper()} EXTENSION" for verb in ("Create", "Alter", "Drop")},
+    "CommentOnExtension": "COMMENT ON EXTENSION",
     "SetFiring": "ENABLE or DISABLE TRIGGER",
     "DropExpression": "DROP EXPRESSION",
     "UseIndex": "ADD CONSTRAINT ... USING INDEX",

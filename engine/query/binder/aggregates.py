@@ -102,7 +102,7 @@ def bound_call(
         _check_distinct(context, node, args, order)
     if node.name in context.aggregates:
         call = _user_defined_call(context, node, context.aggregates[node.name], args)
-    elif (overload := _registered_overload(name, args)) is not None:
+    elif (overload := _registered_overload(context, name, args)) is not None:
         made = operators.call_of(context, node, overload, args)
         nulls = "keep" if not made.strict else "skip" if len(args) == 1 else "skip_any"
         call = AggregateCall(name, made.args, made.known_type, False, None, (), made.template, nulls, (), made.names)
@@ -113,9 +113,10 @@ def bound_call(
     return replace(call, distinct=node.is_distinct, condition=condition, order=order)
 
 
-def _registered_overload(name: str, args: list[Expr]) -> Resolved | None:
+def _registered_overload(context: StatementContext, name: str, args: list[Expr]) -> Resolved | None:
     """The aggregate of a `Module`. An overload of a built-in aggregate applies only to its own types."""
-    found = resolve(REGISTRY.aggregates.get(name, ()), [arg.type for arg in args])
+    types, installed = [arg.type for arg in args], None if name in AGGREGATE_NAMES else context.names.extensions
+    found = resolve(REGISTRY.aggregates_for(name, types, installed), types)
     if found is None or name not in AGGREGATE_NAMES:
         return found
     pairs = zip(args, found.args, strict=True)

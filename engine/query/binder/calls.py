@@ -22,17 +22,19 @@ from exdbsql.engine.query.binder import (
     variadic,
     whole_rows,
 )
-from exdbsql.engine.query.functions.aggregates import WINDOW_FUNCTIONS, is_aggregate_name
+from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS, is_aggregate_name
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.manifests import install_hint, listing
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.type_names import names_folder_type, unreserved_folder
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -93,10 +95,10 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 def _is_built_in(context: StatementContext, node: syntax.Call) -> bool:
     """Whether a call may mean something other than a routine of the dictionary."""
     if node.schema not in (None, *SYSTEM_SCHEMAS):
-        return _is_cast(context, node)
+        return _is_cast(context, node) or _is_in_extension(context, node)
     name = bare_name(node.name)
     is_registered = name in context.functions or name in context.aggregates
-    return is_registered or is_built_in_function(name) or _is_cast(context, node)
+    return is_registered or is_built_in_function(name) or _is_cast(context, node) or _is_in_extension(context, node)
 
 
 def _is_typed_literal(context: StatementContext, node: syntax.Call) -> bool:
@@ -105,7 +107,20 @@ def _is_typed_literal(context: StatementContext, node: syntax.Call) -> bool:
 
 def is_built_in_function(name: str) -> bool:
     """Whether every database has a function or an aggregate of this name."""
-    return is_aggregate_name(name) or any(name in names for names in (REGISTRY.functions, FORMS, WINDOW_FUNCTIONS))
+    is_core = any(name in names for names in (REGISTRY.functions, FORMS, AGGREGATE_NAMES, WINDOW_FUNCTIONS))
+    return is_core or any(one.version is None for one in listing("functions", name))
+
+
+def _is_in_extension(context: StatementContext, node: syntax.Call) -> bool:
+    """Whether the name of a call reaches the functions of an installed extension."""
+    folders = listing("functions", name := bare_name(node.name)) + listing("refused", name)
+    return any(one.version is not None and context.names.reaches(one, node.schema) for one in folders)
+
+
+def _invisible(context: StatementContext, node: syntax.Call) -> ProgrammingError:
+    hint = next((install_hint(one) for one in listing("functions", node.name) if one.version), None)
+    name = ".".join(filter(None, (node.schema, node.name)))
+    return context.error(node, f"function {name} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)
 
 
 def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
@@ -129,17 +144,23 @@ def or_function(binder: ExpressionBinder, bind_field: Callable[[], Expr], name: 
 
 def identified(context: StatementContext, node: syntax.Call) -> syntax.Call:
     """The call under its function's own name. Only the system schemas have built-in functions."""
+    if _is_in_extension(context, node):
+        return node
+    if listing("functions", node.name) and not _is_built_in(context, node) and node.schema is None:
+        raise _invisible(context, node)
     if node.schema is not None and node.schema not in SYSTEM_SCHEMAS:
         if node.schema not in (*context.names.schemas, TEMPORARY_SCHEMA):
             raise context.error(node, f'schema "{node.schema}" does not exist', sqlstate.INVALID_SCHEMA_NAME)
-        raise context.error(node, f"function {node.schema}.{node.name} does not exist", sqlstate.UNDEFINED_FUNCTION)
+        raise _invisible(context, node)
     return node if node.name in context.functions or node.name in context.aggregates else standard_call(node)
 
 
 def is_aggregate(context: StatementContext, node: syntax.Call) -> bool:
     """Whether an `identified` call names an aggregate. ``rank`` and its kin do so with WITHIN GROUP."""
     name = node.name
-    return is_aggregate_name(name) or name in context.aggregates or (node.is_within_group and name in WINDOW_FUNCTIONS)
+    is_shadowed = name in FORMS or (name in context.functions and name not in AGGREGATE_NAMES)
+    is_registered = not is_shadowed and is_aggregate_name(name, context.names.extensions)
+    return is_registered or name in context.aggregates or (node.is_within_group and name in WINDOW_FUNCTIONS)
 
 
 def require_plain(binder: ExpressionBinder, node: syntax.Call) -> None:
@@ -179,14 +200,19 @@ def _is_cast(context: StatementContext, node: syntax.Call) -> bool:
         return False
     if node.is_distinct or node.is_variadic or node.order or node.filter or node.over or is_aggregate(context, node):
         return False
-    if name in TYPES.by_short_name:
-        return node.schema in (None, "pg_catalog") and not TYPES.by_short_name[name].is_pseudo
-    return context.names.type(list(filter(None, (node.schema, name)))) in context.dictionary.types
+    parts = list(filter(None, (node.schema, name)))
+    if (folder := unreserved_folder(name)) is not None:
+        if names_folder_type(parts, context.names.types):
+            return name not in folder.functions
+    elif name in TYPES.by_short_name:
+        is_function = bool(listing("functions", name))
+        return node.schema in (None, "pg_catalog") and not (is_function or TYPES.by_short_name[name].is_pseudo)
+    return context.names.type(parts) in context.dictionary.types
 
 
 def _as_cast(node: syntax.Call) -> syntax.Cast:
     parts = tuple(filter(None, (node.schema, node.name)))
-    is_built_in = node.name in TYPES.by_short_name and node.name != "char"
+    is_built_in = not unreserved_folder(node.name) and node.name in TYPES.by_short_name and node.name != "char"
     text = node.name if is_built_in else ".".join(map(_quoted, parts))
     return syntax.Cast(node.start, node.args[0], syntax.TypeName(node.start, text, parts, (), False))
 

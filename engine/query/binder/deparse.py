@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.binder import implicit_casts
+from exdbsql.engine.query.binder.calls import is_built_in_function
 from exdbsql.engine.query.binder.casts import declared_type
 from exdbsql.engine.query.binder.catalog_functions import system_type_name
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -196,7 +197,7 @@ class _Printer:
     def _converted(self, node: syntax.Expression, target: SqlType) -> _Printed:
         """A cast that calls no function is parenthesized again if its operand is."""
         own, inner = self._type(node) or target, self.print(node)
-        calls_function = (own.name, target.name) in REGISTRY.casts and not (own.is_text and target.is_text)
+        calls_function = REGISTRY.cast(own, target) is not None and not (own.is_text and target.is_text)
         cast = self._cast(inner, target)
         return cast if calls_function or inner.precedence == _ATOM else cast._replace(precedence=_NEVER)
 
@@ -395,7 +396,7 @@ class _Printer:
             parts[1] = self._path(args[1])
         texts = [part.text for part in parts]
         if not node.is_sql_form:
-            return _Printed(f"{quote_name(name)}({', '.join(texts)})")
+            return _Printed(f"{'pg_catalog.' * (not is_built_in_function(name))}{quote_name(name)}({', '.join(texts)})")
         if name == "extract" and isinstance(args[0], syntax.String) and args[0].value.isalpha():
             return _Printed(f"EXTRACT({args[0].value} FROM {texts[1]})")
         if name in _TRIMMED_SIDES or name in ("substring", "overlay", "position"):  # These hide implicit casts.

@@ -33,7 +33,7 @@ from exdbsql.engine.query.binder.path_functions import under_search_path
 from exdbsql.engine.query.binder.system_relations import table_oid
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
-from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.functions.registry import REGISTRY, Types
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve, takes
 from exdbsql.engine.query.ir.expressions import (
     Call,
@@ -59,7 +59,7 @@ from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.manifests import manifests
+from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import DatabaseError
@@ -350,10 +350,13 @@ class ExpressionBinder:
         """Resolve a type name. A domain resolves to its base type."""
         return base_and_domain(casts.declared_type(self.context, node))[0]
 
-    def overloads(self, node: syntax.Expression, name: str) -> Sequence[Function]:
-        """The overloads of a function, including user-defined ones."""
-        found = [*self.context.functions.get(name, ()), *REGISTRY.functions.get(name, ())]
-        if not found and any(name in manifest.refused for manifest in manifests()):
+    def overloads(self, node: syntax.Expression, name: str, types: Types = ()) -> Sequence[Function]:
+        """The overloads of a function, including user-defined ones, for arguments of these types."""
+        registered = REGISTRY.functions_for(name, types, self.context.names.extensions)
+        found = [*self.context.functions.get(name, ()), *registered]
+        if not found and any(
+            one.version is None or one.name in self.context.names.extensions for one in listing("refused", name)
+        ):
             raise self.context.unsupported(node, f"the function {name}")
         if not found:
             hint = did_you_mean(
@@ -364,8 +367,9 @@ class ExpressionBinder:
 
     def call(self, node: syntax.Expression, name: str, args: list[Expr]) -> Expr:
         """A call of a scalar function from the table."""
-        overloads = self.overloads(node, name)
-        found = resolve(overloads, [a.type for a in args])
+        types = [a.type for a in args]
+        overloads = self.overloads(node, name, types)
+        found = resolve(overloads, types) or resolve(REGISTRY.all_functions(name, self.context.names.extensions), types)
         if found is None:
             raise operators.no_function(self.context, node, name, args, takes(name, overloads))
         made = under_search_path(self.context, operators.call_of(self.context, node, found, args))

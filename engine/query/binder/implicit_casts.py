@@ -11,6 +11,7 @@ from exdbsql.engine.query.functions.conversions import common_type
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.semantics import extension_operators
+from exdbsql.schema.base.manifests import extensions
 from exdbsql.schema.types.sql_types import (
     BPCHAR,
     CIDR,
@@ -38,7 +39,9 @@ _TAKE_BPCHAR: Final = ("length", "char_length", "character_length", "octet_lengt
 
 def of_operator(op: str, left: SqlType | None, right: SqlType | None) -> Types:
     """The operand types of a binary operator. An untyped literal has the type None."""
-    if registered := extension_operators.overload(op.lstrip("!") if op in _PATTERNS else op, (left, right)):
+    if registered := extension_operators.overload(
+        op.lstrip("!") if op in _PATTERNS else op, (left, right), extensions()
+    ):
         return registered.args
     a, b = left or right or TEXT, right or left or TEXT
     if op in _PATTERNS and a.is_text:
@@ -51,7 +54,7 @@ def of_operator(op: str, left: SqlType | None, right: SqlType | None) -> Types:
         return [TEXT if t is None or t.is_text else t for t in (left, right)]
     if op in "+-" and DATE in (a, b) and (a == b or a.is_integer or b.is_integer):
         return [INTEGER if (t is None and op == "+") or (t and t.is_integer) else DATE for t in (left, right)]
-    candidates = REGISTRY.operators.get(op, ())
+    candidates = REGISTRY.operators_for(op, (left, right), extensions())
     found = resolve(candidates, (a, b)) or resolve(candidates, (left, right))
     return (None, None) if found is None else found.args
 
@@ -77,7 +80,7 @@ def of_function(name: str, types: Types) -> Types:
     """The argument types of a function."""
     if name in _TAKE_BPCHAR and list(types) == [BPCHAR]:
         return types
-    found = resolve(REGISTRY.functions.get(name, ()), types)
+    found = resolve(REGISTRY.functions_for(name, types, extensions()), types)
     if found is not None:
         return found.args
     return [TEXT, *[None] * (len(types) - 1)] if name == "concat_ws" else [None] * len(types)

@@ -48,7 +48,7 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
 def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
     """An operator other than a comparison, with its bound operands."""
     context, op = binder.context, node.op
-    if registered := extension_operators.overload(op, (left.type, right.type)):
+    if registered := extension_operators.overload(op, (left.type, right.type), context.names.extensions):
         call = operators.call_of(context, node, registered, (left, right))
         return field_domains.checked(context.dictionary, call) if registered.function.types_too else call
     if op in texts.MATCH_OPERATORS:
@@ -98,7 +98,7 @@ def _shift(context: StatementContext, node: syntax.Operator, left: Expr, right: 
 def prefix(binder: ExpressionBinder, node: syntax.Prefix) -> Expr:
     """``op operand``."""
     context, arg = binder.context, binder.bind(node.operand)
-    if registered := extension_operators.overload(node.op, (arg.type,)):
+    if registered := extension_operators.overload(node.op, (arg.type,), context.names.extensions):
         return operators.call_of(context, node, registered, (arg,))
     match node.op:
         case "-":

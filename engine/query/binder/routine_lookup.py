@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.engine.query.binder.named_arguments import by_name
 from exdbsql.engine.query.binder.row_types import routine_type
-from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Fold
 from exdbsql.engine.query.semantics import overloads
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.overloads import ANY, Candidate
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.model.routines import Argument, Routine
@@ -94,25 +95,27 @@ def _domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
 def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterator[Candidate]:
     searched, count = context.names.searched, len(node.args)
     rank = searched.index("pg_catalog") if "pg_catalog" in searched else -1
-    for types, is_variadic in _built_in_signatures(bare_name(node.name)):
+    for folder, types, is_variadic in _built_in_signatures(bare_name(node.name)):
+        if folder is not None and not context.names.reaches(folder, node.schema):
+            continue
+        own = rank if folder is None or folder.version is None else len(searched)  # A routine hides an extension's.
         if is_variadic and count >= len(types):
-            yield Candidate(None, rank, (*types, *types[-1:] * (count - len(types))), (), True)
+            yield Candidate(None, own, (*types, *types[-1:] * (count - len(types))), (), True)
         elif count == len(types):
-            yield Candidate(None, rank, types)
+            yield Candidate(None, own, types)
     for function in context.functions.get(node.name, ()):
         if len(function.args) == count:
             yield Candidate(None, -1, tuple(kind for kind in function.args if isinstance(kind, SqlType)))
 
 
 @cache
-def _built_in_signatures(name: str) -> list[tuple[tuple[SqlType, ...], bool]]:
+def _built_in_signatures(name: str) -> list[tuple[Manifest | None, tuple[SqlType, ...], bool]]:
     def named(text: str) -> SqlType:
         if text.endswith("[]"):
             return array_of(named(text[:-2]))
         return ANY if text == '"any"' else SqlType(text)
 
-    found = (one for one in REGISTRY.signatures.values() if one.name == name and one.kind is not RoutineKind.OPERATOR)
-    return [(tuple(map(named, one.args)), one.variadic) for one in found]
+    return [(folder, tuple(map(named, one.args)), one.variadic) for folder, _, one in REGISTRY.named(name)]
 
 
 def signature(node: syntax.Call, args: Sequence[Expr]) -> str:

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder import catalog_functions as catalog
 from exdbsql.engine.query.binder import variadic
+from exdbsql.engine.query.functions.registry import folder_of
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
@@ -44,6 +45,8 @@ def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     arg = binder.bind(node.args[0])
     if arg.type is not None and is_user_defined(own := arg.type.element or arg.type):
         name = binder.context.names.shown(relation_of(own.name)) + ("" if own is arg.type else "[]")
+    elif arg.type is not None and (folder := folder_of(arg.type)) is not None:
+        name = binder.context.names.qualifier(folder, own.name) + arg.type.name
     else:
         name = "unknown" if arg.type is None else arg.type.alias if isinstance(arg.type, CatalogType) else arg.type.name
     result = Const(TEXT, False, name)

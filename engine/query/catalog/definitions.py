@@ -3,13 +3,15 @@
 import re
 from collections.abc import Iterator
 
+from exdbsql.engine.mvcc.index_methods import classes_of, find_class
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.schema.base.identifiers import quote_name, quote_names
+from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.model.expressions import called_function
-from exdbsql.schema.model.printer import timing_sql, unique_key_sql
+from exdbsql.schema.model.printer import options_sql, timing_sql, unique_key_sql
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.table import (
     Check,
@@ -23,6 +25,7 @@ from exdbsql.schema.model.table import (
     UniqueKey,
 )
 from exdbsql.schema.syntax.nodes import Call
+from exdbsql.schema.types.type_names import stored_type_sql
 
 _CALL = re.compile(r'(?:\w+|"[^"]*"|\.)++\(.*\)')
 Constraint = UniqueKey | Check | ForeignKey
@@ -49,7 +52,8 @@ def column_expression(column: Column) -> str | None:
     text = column.generated or column.default
     tokens = [token for token in tokenize(text or "") if not token.is_symbol("(", ")")]
     is_string = len(tokens) == 1 and tokens[0].kind is TokenKind.STRING
-    return f"{text}::{column.type if column.type.fields else column.type.unconstrained}" if is_string else text
+    kind = column.type if column.type.fields else column.type.unconstrained
+    return f"{text}::{stored_type_sql(kind)}" if is_string else text
 
 
 def called_name(expression: str) -> str | None:
@@ -68,27 +72,39 @@ def index_part_sql(source: CatalogSource, index: IndexDef, part: IndexColumn, pr
     return text if called_name(part.expression) and _CALL.fullmatch(text) else f"({text})"
 
 
-def _operator_class_sql(table: Table, part: IndexColumn) -> str:
-    applies = part.expression is not None or table.column(part.name).type.is_text
-    return f" {part.operator_class}" if part.operator_class and applies else ""
+def operator_class_sql(source: CatalogSource, index: IndexDef, part: IndexColumn) -> str:
+    """The operator class of a key part after a space. It is omitted if it is the default."""
+    name, table = part.operator_class, source.tables[index.table]
+    if name is None:
+        return ""
+    kind = table.column(part.name).type if part.expression is None else source.expression_type(part.expression, table)
+    if not part.class_sql:
+        return f" {name}" if part.expression is not None or kind.is_text else ""
+    found = find_class(index.method, name, kind)
+    if found is not None and found.is_default and part.class_sql == quote_name(name):
+        return ""
+    folder = next((one for one in listing("operator_classes", name) if found in classes_of(one)), None)
+    return f" {source.names.qualifier(folder, name) if folder in source.folders and folder else ''}{part.class_sql}"
 
 
 def index_sql(source: CatalogSource, index: IndexDef, pretty: bool = False) -> str:
     """The CREATE INDEX statement."""
     parts = [
         index_part_sql(source, index, part, pretty)
-        + _operator_class_sql(source.tables[index.table], part)
+        + operator_class_sql(source, index, part)
         + " DESC" * part.descending
         + (" NULLS LAST" if part.descending else " NULLS FIRST") * part.nulls_swapped
         for part in index.columns
     ]
     table = source.names.shown(index.table) if pretty else source.names.qualified(index.table)
     name = quote_name(bare_name(index.name))
-    text = f"CREATE {'UNIQUE ' * index.unique}INDEX {name} ON {table} USING btree ({', '.join(parts)})"
+    text = f"CREATE {'UNIQUE ' * index.unique}INDEX {name} ON {table} USING {quote_name(index.method)} ({', '.join(parts)})"
     if index.include:
         text += f" INCLUDE ({quote_names(index.include)})"
     if index.nulls_not_distinct:
         text += " NULLS NOT DISTINCT"
+    if index.options:
+        text += f" WITH {options_sql(index.options)}"
     if index.where is not None:
         text += f" WHERE {source.expression_sql(index.where, source.tables[index.table], pretty)}"
     return text

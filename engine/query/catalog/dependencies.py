@@ -6,11 +6,13 @@ from typing import Final
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.definitions import constraints, domain_constraints
+from exdbsql.engine.query.catalog.extensions import members
 from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.relations import defaults
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
-from exdbsql.schema.changes.routine_uses import called
+from exdbsql.schema.changes.extension_uses import dependents
+from exdbsql.schema.changes.routine_uses import Use, called
 from exdbsql.schema.model.expressions import referenced_sequences
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.references import code_references
@@ -21,7 +23,7 @@ from exdbsql.schema.model.table import ForeignKey, UniqueKey
 
 _Address = tuple[int, int, int]
 _Edges = Iterator[tuple[_Address, _Address, str]]
-"""The dependent object, the referenced object, and n (normal), a (automatic) or i (internal)."""
+"""The dependent object, the referenced object, and n (normal), a (automatic), i (internal) or e (extension)."""
 
 
 def _address(catalog: str, oid: int, column: int = 0) -> _Address:
@@ -174,6 +176,24 @@ def _holder(text: StoredText) -> _Address:
     return _address("pg_proc", oids.routine_oid(owner))
 
 
+def _of_extensions(source: CatalogSource) -> _Edges:
+    """The members of each extension, and the objects that use it."""
+    for extension in source.extensions:
+        own = _address("pg_extension", oids.extension_oid(extension.manifest.name))
+        yield own, _address("pg_namespace", oids.namespace_oid(source.folders[extension.manifest])), "n"
+        yield from ((_address(*member), own, "e") for member in members(source, extension.manifest))
+        for use in dependents(source.dictionary, extension.name):
+            yield _user(source, use), own, "n"
+
+
+def _user(source: CatalogSource, use: Use) -> _Address:
+    owner, place, member = use
+    if place in ("column", "field"):
+        return _relation(owner.name, 1 + [one.name for one in source.columns(owner.name)].index(member))
+    like = {"domain": "domain default", "": "body" if isinstance(owner, Routine) else "condition"}
+    return _holder(StoredText("", like.get(place, place), owner, member))
+
+
 def _dependencies(source: CatalogSource) -> Rows:
     for edges in (
         _of_relations,
@@ -184,6 +204,7 @@ def _dependencies(source: CatalogSource) -> Rows:
         _of_routines,
         _of_triggers,
         _of_texts,
+        _of_extensions,
     ):
         for dependent, referenced, kind in dict.fromkeys(edges(source)):
             yield *dependent, *referenced, kind

@@ -31,7 +31,6 @@ LAYOUTS: Final = {
     "pg_publication_namespace": "oid:o pnpubid:o pnnspid:o",
     "pg_publication_rel": "oid:o prpubid:o prrelid:o prqual prattrs:v",
     "pg_publication_tables": "pubname:n schemaname:n tablename:n attnames:N rowfilter",
-    "pg_range": "rngtypid:o rngsubtype:o rngmultitypid:o rngcollation:o rngsubopc:o rngcanonical:o rngsubdiff:o",
     "pg_rules": "schemaname:n tablename:n rulename:n definition",
     "pg_seclabel": "objoid:o classoid:o objsubid:i provider label",
     "pg_seclabels": "objoid:o classoid:o objsubid:i objtype objnamespace:o objname provider label",

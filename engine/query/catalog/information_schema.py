@@ -7,6 +7,7 @@ from exdbsql.engine.query.catalog.definitions import column_expression, constrai
 from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.engine.query.catalog.standard_routines import yes
+from exdbsql.engine.query.functions.registry import folder_of
 from exdbsql.schema.model.access import PUBLIC, ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
@@ -31,10 +32,11 @@ def _tables(source: CatalogSource) -> Rows:
 
 
 def _data_type(t: SqlType) -> tuple[Any, ...]:
-    name = "ARRAY" if t.is_array else "USER-DEFINED" if is_user_defined(t) else t.name
+    folder = folder_of(t)
+    name = "ARRAY" if t.is_array else "USER-DEFINED" if is_user_defined(t) or (folder and folder.version) else t.name
     return (
         name,
-        t.length,
+        None if folder and folder.version else t.length,
         t.precision if name == "numeric" else _BITS.get(name),
         0 if t.is_integer and t != OID else t.scale,
     )
@@ -44,7 +46,7 @@ def _type_details(source: CatalogSource, t: SqlType, collation: str | None) -> t
     base = t.element or t
     database, schema, name = source.full_name(base.name)
     if not is_user_defined(base):
-        schema, name = "pg_catalog", TYPES.by_name[base.name].short_name
+        schema, name = source.type_schema(base), TYPES.by_name[base.name].short_name
     octets = (4 * t.length if t.length else 2**30) if t.is_text and t != NAME else None
     radix = 10 if t.name == "numeric" else 2 if t.name in _BITS else None
     digits = None

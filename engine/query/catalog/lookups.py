@@ -6,7 +6,15 @@ from functools import cached_property, partial
 from itertools import chain
 from typing import Any, TypeVar
 
-from exdbsql.engine.query.catalog import definitions, index_properties, oids, roles, sizes, triggers, types
+from exdbsql.engine.query.catalog import (
+    definitions,
+    index_properties,
+    oids,
+    roles,
+    sizes,
+    triggers,
+    types,
+)
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
@@ -17,7 +25,7 @@ from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, P
 from exdbsql.schema.model.search_path import missing_schema, split_identifiers
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.registry import TYPES
-from exdbsql.schema.types.type_names import parse_declared_type
+from exdbsql.schema.types.type_names import names_folder_type, parse_declared_type, unreserved_folder
 from exdbsql.schema.values.array import Array
 
 _T = TypeVar("_T")
@@ -66,7 +74,10 @@ class Lookups:
             return None
         for own, is_array in ((name, False), (name[1:], True))[: 1 + name.startswith("_")]:
             pair = None
-            if schema in ([], ["pg_catalog"]) and (built_in := TYPES.by_short_name.get(own)) is not None:
+            is_registered = schema in ([], ["pg_catalog"])
+            if unreserved_folder(own):
+                is_registered = names_folder_type((*schema, own), self._names.types)
+            if is_registered and (built_in := TYPES.by_short_name.get(own)) is not None:
                 pair = built_in.oid, built_in.array_oid
             elif schema != ["pg_catalog"] and "(" not in text.rpartition('"')[2]:
                 if (stored := self._names.type((*schema, own))) in self._source.types:
@@ -258,7 +269,12 @@ class Lookups:
         own = (self._names.is_visible(name) for name in self._source.types if oid in oids.user_type_oids(name))
         relations = (*self._source.tables, *self._source.views)
         of_rows = (self._names.is_visible(name) for name in relations if oid in oids.row_type_oids(name))
-        return next(chain(own, of_rows), oid in self._type_names or None)
+        registered = (
+            folder is None or not self._names.qualifier(folder, t.name)
+            for t, folder in self._source.registered_types.items()
+            if oid and oid in (t.oid, t.array_oid)
+        )
+        return next(chain(own, of_rows, registered), None)
 
     def pg_my_temp_schema(self) -> int:
         """The OID of the temporary schema, or 0."""

@@ -13,7 +13,7 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.types.composite_types import Composite
-from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.interval_fields import FIELDS
 
@@ -60,6 +60,7 @@ _BITS: Final = {"year": 2, "month": 1, "day": 3, "hour": 10, "minute": 11, "seco
 _ALL_FIELDS: Final = 0x7FFF
 _FULL_PRECISION: Final = 0xFFFF
 BTREE: Final = 403
+METHODS: Final = {"btree": BTREE, "hash": 405, "gist": 783, "gin": 2742, "spgist": 4000, "brin": 3580}
 DATABASE: Final = 5
 TABLESPACE: Final = 1663
 
@@ -89,9 +90,19 @@ def trigger_oid(relation: str, name: str) -> int:
     return oid_of("trigger", f"{relation}\0{name}")
 
 
+def extension_oid(name: str) -> int:
+    """The OID of an extension, given its own name."""
+    return oid_of("extension", name)
+
+
 def namespace_oid(name: str) -> int:
     """The OID of a schema, given its own name."""
     return NAMESPACES.get(name) or oid_of("namespace", name)
+
+
+def method_oid(name: str) -> int:
+    """The OID of an index method."""
+    return METHODS.get(name) or oid_of("method", name)
 
 
 def collation_oid(name: str) -> int:
@@ -123,6 +134,11 @@ def built_in_type_oid(name: str) -> int:
     """The OID of a registered type or of its array type, given the canonical name."""
     definition = TYPES.by_name[name.removesuffix("[]")]
     return definition.array_oid if name.endswith("[]") else definition.oid
+
+
+def operator_class_oid(t: TypeDefinition) -> int:
+    """The OID of a type's default B-tree operator class, and of its family."""
+    return 10000 + t.oid
 
 
 def row_type_oids(relation: str) -> tuple[int, int]:

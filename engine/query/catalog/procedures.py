@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.types import type_names
-from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
+from exdbsql.engine.query.functions.registry import RoutineKind, Signature
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
@@ -54,7 +54,7 @@ class Procedure(NamedTuple):
         return [(_SPELLINGS.get(name, name), value) for name, value in self.routine.settings]
 
 
-def _built_in(oid: int, one: Signature) -> Procedure:
+def _built_in(schema: str, oid: int, one: Signature) -> Procedure:
     last = len(one.args) - 1 if one.variadic else None
     routine = Routine(
         one.name, arguments=tuple(Argument("", t, "variadic" if at == last else "in") for at, t in enumerate(one.args)),
@@ -62,7 +62,7 @@ def _built_in(oid: int, one: Signature) -> Procedure:
         volatility=_VOLATILITIES[one.volatility], is_strict=one.strict, cost=1.0, rows=1000.0 * one.returns_set,
         parallel="unsafe" if one.volatility == "v" else "safe",
     )  # fmt: skip
-    return Procedure(oid, "pg_catalog", one.name, one.kind.value, routine)
+    return Procedure(oid, schema, one.name, one.kind.value, routine)
 
 
 class Procedures:
@@ -82,8 +82,12 @@ class Procedures:
     @cached_property
     def by_oid(self) -> dict[int, Procedure]:
         """All routines, the built-in ones first."""
-        signatures = REGISTRY.signatures.items()
-        found = {oid: _built_in(oid, one) for oid, one in signatures if one.kind is not RoutineKind.OPERATOR}
+        found = {
+            oid: _built_in(schema, oid, one)
+            for schema, entries in self._source.entries
+            for oid, one in entries.signatures.items()
+            if one.kind is not RoutineKind.OPERATOR
+        }
         return found | {one.oid: one for one in self.own}
 
     @cached_property

@@ -1,18 +1,19 @@
 """Builds the tables of ``pg_catalog`` that describe relations, columns, indexes and constraints."""
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
+from exdbsql.engine.query.catalog.index_methods import class_of_part
 from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
-from exdbsql.engine.query.catalog.types import operator_class, type_rows
+from exdbsql.engine.query.catalog.types import type_rows
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, Column, Identity, IndexDef, Table, UniqueKey
-from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
 
@@ -30,7 +31,7 @@ def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, colu
     return row(
         oid=class_oid(name), relname=bare_name(name), relnamespace=source.namespace(name),
         reltype=oids.row_type_oids(name)[0] if kind in "rmv" else 0,
-        relowner=roles.owner_id(source.access, key), relam={"r": 2, "m": 2, "i": oids.BTREE}.get(kind, 0),
+        relowner=roles.owner_id(source.access, key), relam=2 if kind in "rm" else 0,
         relfilenode=class_oid(name), reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
         relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relhastriggers=name in source.triggered_relations,
         relreplident="d" if kind in "rm" else "n",
@@ -45,7 +46,9 @@ def _classes(source: CatalogSource) -> Rows:
             relhasindex=bool(indexes), relchecks=len(table.checks), relispopulated=table.is_populated,
         )  # fmt: skip
         for index in indexes:
-            yield _class_row(source, key, index.name, "i", len(index.columns) + len(index.include))
+            yield _class_row(source, key, index.name, "i", len(index.columns) + len(index.include)) | row(
+                relam=oids.method_oid(index.method), reloptions=array(map("=".join, index.options)) or None
+            )
     for name in source.views:
         options = array(f"{option}=true" for view, option in sorted(source.access.view_options) if view == name)
         yield _class_row(source, ObjectKey("view", name), name, "v", len(source.columns(name))) | row(
@@ -119,7 +122,7 @@ def _indexes(source: CatalogSource) -> Rows:
             indimmediate=key is None or not key.deferrable, indisvalid=True, indisready=True, indislive=True,
             indkey=_numbers(table, index.column_names + index.include),
             indcollation=array(map(_collation, _index_columns(source, index)[: len(types)])),
-            indclass=array(map(operator_class, types, [part.operator_class for part in index.columns])),
+            indclass=array(map(partial(class_of_part, index), index.columns, types)),
             indoption=array(part.descending + 2 * (part.descending != part.nulls_swapped) for part in index.columns),
             indexprs=", ".join(part.expression for part in index.columns if part.expression) or None,
             indpred=index.where,
@@ -128,7 +131,7 @@ def _indexes(source: CatalogSource) -> Rows:
 
 def _collation(column: Column) -> int:
     t = column.type.element or column.type
-    default = TYPES.by_name[t.name].collation_oid if t.is_text else 0
+    default = t.definition.collation_oid if t.definition else 0
     return oids.collation_oid(column.collation) if column.collation else default
 
 
@@ -180,6 +183,9 @@ def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
     found = {(oids.namespace_oid("public"), "pg_namespace", 0): "standard public schema"}
     found |= {(oid, "pg_language", 0): text for oid, text in oids.LANGUAGES.values()}
     found[oids.PLPGSQL_EXTENSION, "pg_extension", 0] = oids.LANGUAGES["plpgsql"][1]
+    found |= {
+        (oids.extension_oid(e.manifest.name), "pg_extension", 0): e.comment for e in source.extensions if e.comment
+    }
     found |= {(oids.routine_oid(one), "pg_proc", 0): one.comment for one in source.routines if one.comment}
     found |= {(oids.trigger_oid(t.relation, t.name), "pg_trigger", 0): t.comment for t in source.triggers if t.comment}
     for key, text in source.dictionary.comments.items():
@@ -284,9 +290,6 @@ RELATIONS: Final = {
     ),
     "pg_rewrite": SystemView(
         "oid:o rulename:n ev_class:o ev_type:c ev_enabled:c is_instead:b ev_qual ev_action", _rules
-    ),
-    "pg_am": SystemView(
-        "oid:o amname:n amhandler:p amtype:c", lambda _: [(2, "heap", "-", "t"), (oids.BTREE, "btree", "-", "i")]
     ),
     "pg_tablespace": SystemView(
         "oid:o spcname:n spcowner:o spcacl:T spcoptions:T",

@@ -1,30 +1,33 @@
-"""Builds the catalogs of functions, operators, casts, languages and extensions from the registry and the dictionary."""
+"""Builds the catalogs of functions, operators, casts and languages from the registry and the dictionary."""
 
+from collections.abc import Iterator
 from typing import Final
 
 from exdbsql.engine.query.catalog import oids, roles
+from exdbsql.engine.query.catalog.index_methods import ordered_types
 from exdbsql.engine.query.catalog.oids import LANGUAGES, OWNER, built_in_type_oid
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
-from exdbsql.engine.query.catalog.types import ORDERED_TYPES, operator_class_oid
-from exdbsql.engine.query.functions.catalog_functions import EXTENSIONS
 from exdbsql.engine.query.functions.described import COMPARISONS
-from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
+from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 
-_PG_CATALOG: Final = oids.NAMESPACES["pg_catalog"]
 _MODES: Final = {"in": "i", "out": "o", "inout": "b", "variadic": "v", "table": "t"}
 _MODIFICATIONS: Final = {"read_only": "r", "shareable": "s", "read_write": "w"}
 _ELEMENTS: Final = {"anyarray": "anyelement", "anycompatiblearray": "anycompatible"}
 _FIRST_OID: Final = 10000
-"""For the rows of pg_cast and pg_amop, to which nothing refers."""
+"""For the rows of pg_amop, to which nothing refers."""
 _COMMUTATORS: Final = {"=": "=", "<>": "<>", "<": ">", ">": "<", "<=": ">=", ">=": "<="}
 _NEGATORS: Final = {"=": "<>", "<>": "=", "<": ">=", ">=": "<", ">": "<=", "<=": ">"}
 _STRATEGIES: Final = ("<", "<=", "=", ">=", ">")
 
 
-def _operator_oids() -> dict[tuple[str, ...], int]:
-    found = REGISTRY.signatures.items()
-    return {(one.name, *one.args): oid for oid, one in found if one.kind is RoutineKind.OPERATOR}
+def _signatures(source: CatalogSource, kind: RoutineKind) -> Iterator[tuple[str, int, Signature]]:
+    for schema, entries in source.entries:
+        yield from ((schema, oid, one) for oid, one in entries.signatures.items() if one.kind is kind)
+
+
+def _operator_oids(source: CatalogSource) -> dict[tuple[str, ...], int]:
+    return {(one.name, *one.args): oid for _, oid, one in _signatures(source, RoutineKind.OPERATOR)}
 
 
 def _procedures(source: CatalogSource) -> Rows:
@@ -62,12 +65,11 @@ def _element_oid(source: CatalogSource, one: Procedure, variadic: int) -> int:
 
 def _aggregates(source: CatalogSource) -> Rows:
     common = row(aggkind="n", aggfinalmodify="r", aggmfinalmodify="r")
-    for oid, one in REGISTRY.signatures.items():
-        if one.kind is RoutineKind.AGGREGATE:
-            yield common | row(
-                aggfnoid=oid, aggkind="o" if one.direct_args or one.name == "mode" else "n",
-                aggnumdirectargs=one.direct_args, aggtranstype=built_in_type_oid("internal"),
-            )  # fmt: skip
+    for _, oid, one in _signatures(source, RoutineKind.AGGREGATE):
+        yield common | row(
+            aggfnoid=oid, aggkind="o" if one.direct_args or one.name == "mode" else "n",
+            aggnumdirectargs=one.direct_args, aggtranstype=built_in_type_oid("internal"),
+        )  # fmt: skip
     procedures = Procedures(source)
     for own in procedures.own:
         if (options := own.routine.aggregation) is not None:
@@ -80,13 +82,12 @@ def _aggregates(source: CatalogSource) -> Rows:
 
 
 def _operators(source: CatalogSource) -> Rows:
-    known = _operator_oids()
-    for oid in known.values():
-        one = REGISTRY.signatures[oid]
+    known = _operator_oids(source)
+    for schema, oid, one in _signatures(source, RoutineKind.OPERATOR):
         *left, right = map(built_in_type_oid, one.args)
         yield row(
-            oid=oid, oprname=one.name, oprnamespace=_PG_CATALOG, oprowner=OWNER, oprkind="b" if left else "l",
-            oprcanhash=one.name == "=", oprleft=left[0] if left else 0, oprright=right,
+            oid=oid, oprname=one.name, oprnamespace=oids.namespace_oid(schema), oprowner=OWNER,
+            oprkind="b" if left else "l", oprcanhash=one.name == "=", oprleft=left[0] if left else 0, oprright=right,
             oprresult=built_in_type_oid(one.result),
             oprcom=known.get((_COMMUTATORS.get(one.name, ""), *one.args[::-1]), 0),
             oprnegate=known.get((_NEGATORS[one.name], *one.args), 0) if one.name in COMPARISONS else 0,
@@ -94,15 +95,15 @@ def _operators(source: CatalogSource) -> Rows:
 
 
 def _index_operators(source: CatalogSource) -> Rows:
-    known = _operator_oids()
-    served = [(t, n, known.get((name, t.name, t.name))) for t in ORDERED_TYPES for n, name in enumerate(_STRATEGIES, 1)]
+    known, ordered = _operator_oids(source), ordered_types(source)
+    served = [(t, n, known.get((name, t.name, t.name))) for t in ordered for n, name in enumerate(_STRATEGIES, 1)]
     for oid, (t, strategy, operator) in enumerate(served, _FIRST_OID):
         if operator is not None:
-            yield oid, operator_class_oid(t), t.oid, t.oid, strategy, "s", operator, oids.BTREE, 0
+            yield oid, oids.operator_class_oid(t), t.oid, t.oid, strategy, "s", operator, oids.BTREE, 0
 
 
 def _casts(source: CatalogSource) -> Rows:
-    for oid, cast in enumerate(REGISTRY.casts.values(), _FIRST_OID):
+    for oid, cast in (one for _, entries in source.entries for one in entries.numbered_casts):
         is_relabeling = cast.template == "{0}" and not cast.source.is_numeric and cast.source.name != "name"
         types = oids.type_oid(cast.source), oids.type_oid(cast.target)
         yield oid, *types, 0, cast.context.value, "b" if is_relabeling else "f"
@@ -144,19 +145,5 @@ RELATIONS: Final = {
     "pg_language": SystemView(
         "oid:o lanname:n lanowner:o lanispl:b lanpltrusted:b lanplcallfoid:o laninline:o lanvalidator:o lanacl:T",
         _languages,
-    ),
-    "pg_extension": SystemView(
-        "oid:o extname:n extowner:o extnamespace:o extrelocatable:b extversion extconfig:O extcondition:T",
-        lambda _: [(oids.PLPGSQL_EXTENSION, "plpgsql", OWNER, _PG_CATALOG, False, "1.0", None, None)],
-    ),
-    "pg_available_extensions": SystemView(
-        "name:n default_version installed_version comment",
-        lambda _: [(name, version, version, comment) for name, version, comment in EXTENSIONS],
-    ),
-    "pg_available_extension_versions": SystemView(
-        "name:n version installed:b superuser:b trusted:b relocatable:b schema:n requires:N comment",
-        lambda _: [
-            (name, version, True, True, True, False, "pg_catalog", None, text) for name, version, text in EXTENSIONS
-        ],
     ),
 }

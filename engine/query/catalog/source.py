@@ -6,7 +6,10 @@ from functools import cache, cached_property
 from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.functions.registry import REGISTRY, Entries, folder_of
+from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
+from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Table
@@ -15,6 +18,7 @@ from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, OIDVECTOR
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.pseudo_types import parse_routine_type
+from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -108,6 +112,31 @@ class CatalogSource(ABC):
     def routines(self) -> list[Routine]:
         """The user-defined routines."""
         return [one for overloads in self._own(self.dictionary.routines).values() for one in overloads]
+
+    @cached_property
+    def extensions(self) -> list[Extension]:
+        """The installed extensions."""
+        return list(self._own(self.dictionary.extensions).values())
+
+    @cached_property
+    def folders(self) -> dict[Manifest | None, str]:
+        """The schema of each folder that the database has. None stands for the core."""
+        built_in = dict.fromkeys((None, *(one for one in manifests() if one.version is None)), "pg_catalog")
+        return built_in | {one.manifest: bare_name(one.schema) for one in self.extensions}
+
+    @cached_property
+    def registered_types(self) -> dict[TypeDefinition, Manifest | None]:
+        """The types of `folders`, each with its folder."""
+        return {t: folder for folder in self.folders for t in TYPES.of(folder)}
+
+    @cached_property
+    def entries(self) -> list[tuple[str, Entries]]:
+        """The functions, operators and casts of `folders`, with their schemas."""
+        return [(schema, REGISTRY.of(folder) if folder else REGISTRY) for folder, schema in self.folders.items()]
+
+    def type_schema(self, t: SqlType) -> str:
+        """The schema of a type that is not user-defined."""
+        return self.folders.get(folder_of(t), "pg_catalog")
 
     @cached_property
     def triggers(self) -> list[Trigger]:

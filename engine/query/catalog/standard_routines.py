@@ -12,7 +12,6 @@ from exdbsql.engine.query.catalog.triggers import action_sql, user_triggers
 from exdbsql.engine.query.catalog.types import type_rows
 from exdbsql.schema.base.identifiers import MAX_NAME_BYTES
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER, initial_acl
-from exdbsql.schema.types.registry import TYPES
 
 _MODES: Final = {"in": "IN", "variadic": "IN", "out": "OUT", "table": "OUT", "inout": "INOUT"}
 
@@ -35,7 +34,7 @@ def _specific(source: CatalogSource, one: Procedure) -> tuple[object, str, str]:
 def _types(source: CatalogSource, prefix: str) -> dict[int, dict[str, object]]:
     """The columns that describe each type, by its OID."""
     schemas = {oid: name for name, oid in source.namespaces.items()}
-    database, names = source.database_name(source.names.path.database), {t.oid: t.name for t in TYPES}
+    database, names = source.database_name(source.names.path.database), {t.oid: t.name for t in source.registered_types}
     return {
         t["oid"]: _named(prefix, (database, schemas[t["typnamespace"]], t["typname"]))
         | row(data_type="ARRAY" if t["typelem"] and t["typlen"] == -1 else names.get(t["oid"], "USER-DEFINED"))

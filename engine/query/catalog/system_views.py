@@ -5,6 +5,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.catalog import (
     dependencies,
+    extensions,
+    index_methods,
     information_schema,
     relations,
     roles,
@@ -16,6 +18,7 @@ from exdbsql.engine.query.catalog import (
 from exdbsql.engine.query.catalog.definitions import index_sql
 from exdbsql.engine.query.catalog.empty_relations import LAYOUTS
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
+from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.table import Sequence
@@ -24,7 +27,8 @@ from exdbsql.schema.model.table import Sequence
 def find_system_view(schema: str | None, name: str) -> SystemView | None:
     """The system relation of that name. The default schema is ``pg_catalog``."""
     if schema is None or schema == "pg_catalog":
-        return PG_CATALOG.get(name)
+        supplied = (one.load("catalog", "RELATIONS")[name] for one in listing("relations", name))
+        return next(supplied, None) or PG_CATALOG.get(name)
     return information_schema.RELATIONS.get(name) if schema == "information_schema" else None
 
 
@@ -73,6 +77,8 @@ PG_CATALOG: Final = {
     **{name: SystemView(layout) for name, layout in LAYOUTS.items()},
     **relations.RELATIONS,
     **types.RELATIONS,
+    **index_methods.RELATIONS,
+    **extensions.RELATIONS,
     **roles.RELATIONS,
     **routines.RELATIONS,
     **triggers.RELATIONS,

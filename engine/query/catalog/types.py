@@ -7,28 +7,24 @@ from typing import Any, Final
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.definitions import column_expression
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, row
+from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.table import PATTERN_CLASSES, Column
+from exdbsql.schema.model.table import Column
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.type_names import unreserved_folder
 
-ORDERED_TYPES: Final = [
-    t
-    for t in TYPES
-    if t.name in ("anyarray", "anyenum")
-    or (t.conversions is not None and t.short_name not in ("varchar", "regproc") and SqlType(t.name).has_order)
-]
-"""The types that have an operator class."""
 _IO_COLUMNS: Final = {"typinput": "in", "typoutput": "out", "typreceive": "recv", "typsend": "send"}
-_TYPE_KINDS: Final = {"P": "p", "X": "p", "E": "e", "C": "c"}
+_TYPE_KINDS: Final = {"P": "p", "X": "p", "E": "e", "C": "c", "R": "r"}
 
 
 def _with_array(t: TypeDefinition, **more: Any) -> list[dict[str, Any]]:
     category, align, storage = tuple(t.layout)
+    is_multirange = t.subtype is not None and TYPES.by_name[t.subtype].subtype is not None
     base = row(
         oid=t.oid, typname=t.short_name, typnamespace=11, typowner=oids.OWNER, typlen=t.length,
-        typbyval=t.length in (1, 2, 4, 8), typtype=_TYPE_KINDS.get(category, "b"), typcategory=category,
+        typbyval=t.length in (1, 2, 4, 8), typtype="m" if is_multirange else _TYPE_KINDS.get(category, "b"), typcategory=category,
         typispreferred=t.is_preferred, typisdefined=True, typdelim=",", typelem=t.element_oid, typarray=t.array_oid,
         typalign=align, typstorage=storage, typtypmod=-1, typcollation=t.collation_oid,
         **{column: t.io_function(suffix) for column, suffix in _IO_COLUMNS.items()},
@@ -51,7 +47,9 @@ def _row_types(source: CatalogSource) -> Iterator[dict[str, Any]]:
 
 def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
     """The rows of pg_type."""
-    found = [one for t in TYPES for one in _with_array(t)]
+    found = []
+    for t, folder in source.registered_types.items():
+        found += _with_array(t, typnamespace=oids.namespace_oid(source.folders[folder]))
     for name in source.types:
         key = ObjectKey("type", name)
         t = TypeDefinition(name, bare_name(name), *oids.user_type_oids(name), 4, "Eip", io_prefix="enum_")
@@ -76,9 +74,13 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
     return found
 
 
+def _shown(source: CatalogSource, t: TypeDefinition, folder: Manifest | None) -> str:
+    return source.names.qualifier(folder, t.name) + t.name if folder and unreserved_folder(t.short_name) else t.name
+
+
 def type_names(source: CatalogSource) -> dict[int, str]:
     """The SQL names of all types, by OID."""
-    named = [(t.name, t.oid, t.array_oid) for t in TYPES]
+    named = [(_shown(source, t, folder), t.oid, t.array_oid) for t, folder in source.registered_types.items()]
     named += [(source.names.shown(name), *oids.user_type_oids(name)) for name in source.types]
     named += [(source.names.shown(name), *oids.row_type_oids(name)) for name in (*source.tables, *source.views)]
     return {oid: name for name, oid, _ in named} | {array: f"{name}[]" for name, _, array in named if array}
@@ -90,10 +92,12 @@ def format_type(names: dict[int, str], oid: int | None, modifier: int | None) ->
         return None
     name = names.get(oid, "???" if oid else "-")
     shown = base = name.removesuffix("[]")
-    if modifier is None or base not in TYPES.by_name:
+    definition = TYPES.by_oid(oid) if oid in names and oid < oids.FIRST_USER_OID else None
+    if modifier is None or definition is None:
         return name
-    if TYPES.by_name[base].modifier is not None:
-        shown = str(SqlType(base, length=modifier if modifier > 0 else None))
+    if definition.modifier is not None:
+        own = SqlType(definition.name, length=modifier if modifier > 0 else None)
+        shown = base.removesuffix(definition.name) + str(own)
     elif modifier < 0:
         shown = "bpchar" if base == "character" else base
     elif modifier > 4 and base.startswith("character"):
@@ -107,32 +111,12 @@ def format_type(names: dict[int, str], oid: int | None, modifier: int | None) ->
     return shown + name[len(base) :]
 
 
-def operator_class_oid(t: TypeDefinition) -> int:
-    """The OID of a type's default operator class, and of its family."""
-    return 10000 + t.oid
-
-
-def operator_class(t: SqlType, declared: str | None = None) -> int:
-    """The OID of the declared operator class, or of the type's default."""
-    if declared is not None and t.is_text:
-        return oids.oid_of("opclass", declared)
-    definition = TYPES.by_name[
-        "anyarray" if t.is_array else "anyenum" if t.is_enum else "record" if t.is_record else t.name
-    ]
-    return operator_class_oid(definition if definition in ORDERED_TYPES else TYPES.by_name["text"])
-
-
-def _operator_classes(source: CatalogSource) -> Iterator[tuple[Any, ...]]:
-    for t in ORDERED_TYPES:
-        oid = operator_class_oid(t)
-        yield oid, oids.BTREE, f"{t.short_name.removeprefix('any')}_ops", 11, oids.OWNER, oid, t.oid, True, 0
-    for name in PATTERN_CLASSES:
-        t = TYPES.by_short_name["bpchar" if name.startswith("bpchar") else "text"]
-        yield oids.oid_of("opclass", name), oids.BTREE, name, 11, oids.OWNER, operator_class_oid(t), t.oid, False, 0
-
-
-def _operator_families(source: CatalogSource) -> Rows:
-    return [one[:5] for one in _operator_classes(source) if one[0] == one[5]]
+def _ranges(source: CatalogSource) -> Rows:
+    containing = {t.subtype: t for t in source.registered_types}
+    for t in source.registered_types:
+        if t.subtype is not None and t.name in containing:
+            bound = TYPES.by_name[t.subtype]
+            yield t.oid, bound.oid, containing[t.name].oid, 0, oids.operator_class_oid(bound), "-", "-"
 
 
 def _labels(source: CatalogSource) -> Rows:
@@ -159,11 +143,9 @@ RELATIONS: Final = {
         type_rows,
     ),
     "pg_enum": SystemView("oid:o enumtypid:o enumsortorder:f enumlabel:n", _labels),
-    "pg_opclass": SystemView(
-        "oid:o opcmethod:o opcname:n opcnamespace:o opcowner:o opcfamily:o opcintype:o opcdefault:b opckeytype:o",
-        _operator_classes,
+    "pg_range": SystemView(
+        "rngtypid:o rngsubtype:o rngmultitypid:o rngcollation:o rngsubopc:o rngcanonical:p rngsubdiff:p", _ranges
     ),
-    "pg_opfamily": SystemView("oid:o opfmethod:o opfname:n opfnamespace:o opfowner:o", _operator_families),
     "pg_collation": SystemView(
         "oid:o collname:n collnamespace:o collowner:o collprovider:c collisdeterministic:b collencoding:i collcollate "
         "collctype colliculocale collversion",

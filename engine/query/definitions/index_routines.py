@@ -8,14 +8,17 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from itertools import chain
 
+from exdbsql.engine.query.binder.calls import is_built_in_function
 from exdbsql.engine.query.binder.definitions import stored_expression
 from exdbsql.engine.query.semantics.routine_bodies import own_path
 from exdbsql.schema.base.persistent_map import persistent
-from exdbsql.schema.base.stored_names import bare_name, schema_of, stored_name
+from exdbsql.schema.base.stored_names import bare_name, schema_of, split_name, stored_name, stored_schema
 from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.extensions import mentioned_members
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.schema.model.table import IndexDef
@@ -38,7 +41,9 @@ def reachable(dictionary: Dictionary, roots: Iterable[Routine]) -> Dictionary:
                 types[name] = dictionary.types[name]
                 todo += [(text, path) for text in _type_texts(types[name])]
     schemas = frozenset(map(schema_of, (*routines, *types)))
-    return Dictionary(routines=persistent(routines), types=persistent(types), schemas=schemas)
+    return Dictionary(
+        routines=persistent(routines), types=persistent(types), schemas=schemas, extensions=dictionary.extensions
+    )
 
 
 def _behaviour(routine: Routine) -> Routine:
@@ -73,13 +78,19 @@ def _names_in(text: str, path: SearchPath) -> Iterator[tuple[str, bool]]:
 
 def check_routines_kept(before: Dictionary, made: Dictionary) -> None:
     """Raise 0A000 if an index that both dictionaries have could compute other keys under the second."""
-    if not (before.routines or made.routines) or (before.routines is made.routines and before.types is made.types):
+    dropped = {name for name in before.extensions.changed_keys(made.extensions) if name not in made.extensions}
+    is_same = before.routines is made.routines and before.types is made.types and not dropped
+    if not (before.routines or made.routines) or is_same:
         return
     for name in sorted(before.references.keys(("indexed calls", ""), "indexes")):
         index = before.indexes[name]
         called = [term[1] for term in before.terms_of("indexes", name) if term[0] == "routine"]
         is_concerned = any(one in before.routines or one in made.routines for one in called)
-        if is_concerned and made.indexes.get(name) == index and _state(before, index) != _state(made, index):
+        if (
+            is_concerned
+            and made.indexes.get(name) == index
+            and _state(before, index, dropped) != _state(made, index, dropped)
+        ):
             raise NotSupportedError(
                 f'cannot change a function or type that index "{bare_name(name)}" uses',
                 detail="Every node computes the keys of the index with the function.",
@@ -87,10 +98,19 @@ def check_routines_kept(before: Dictionary, made: Dictionary) -> None:
             )
 
 
-def _state(dictionary: Dictionary, index: IndexDef) -> tuple[object, ...]:
+def _state(dictionary: Dictionary, index: IndexDef, extensions: set[str]) -> tuple[object, ...]:
+    """What the routines of an index can reach. That includes those of `extensions` that their texts mention."""
     table = dictionary.tables[index.table]
     roots: list[Routine] = []
     for text, _ in index_expressions(index):
         roots += stored_expression(text, dictionary, table, 1, "an index")[0].called.values()
     found = reachable(dictionary, roots)
-    return list(map(_behaviour, roots)), dict(found.routines), dict(found.types)
+    texts = (text for one in chain(roots, *found.routines.values()) for text in _routine_texts(one))
+    used = {
+        stored_schema(split_name(index.name)[0], folder.name)
+        for text in (texts if extensions else ())
+        for folder, word in mentioned_members(text)
+        if not is_built_in_function(word)
+    }
+    installed = {name for name in used & extensions if name in dictionary.extensions}
+    return list(map(_behaviour, roots)), dict(found.routines), dict(found.types), installed

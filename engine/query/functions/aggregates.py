@@ -5,7 +5,7 @@ Generated code collects a group's values in a list and passes it to a function, 
 array, JSON, bitwise, regression and ordered-set aggregates.
 """
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -80,9 +80,11 @@ WINDOW_FUNCTIONS: Final = frozenset(
 """Functions that only a window gives a meaning to."""
 
 
-def is_aggregate_name(name: str) -> bool:
+def is_aggregate_name(name: str, installed: Container[str] = ()) -> bool:
     """Whether an aggregate of this name is built in or registered."""
-    return name in AGGREGATE_NAMES or name in REGISTRY.aggregates
+    if name in AGGREGATE_NAMES or name in REGISTRY.functions:
+        return name in AGGREGATE_NAMES
+    return bool(REGISTRY.aggregates_for(name, (), installed))
 
 
 def find_aggregate(name: str, argument: SqlType | None) -> AggregateFunction | None:

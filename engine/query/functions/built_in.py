@@ -1,4 +1,4 @@
-"""Lists the built-in modules. Their order decides between equally good overloads."""
+"""Lists the core modules. Their order decides between equally good overloads."""
 
 from typing import Final
 
@@ -19,7 +19,6 @@ from exdbsql.engine.query.functions import (
     text_functions,
 )
 from exdbsql.engine.query.functions.registry import Module, Registry
-from exdbsql.schema.base.manifests import manifests
 
 _MODULES: Final = (
     standard_casts.MODULE,
@@ -51,7 +50,5 @@ def register_all(registry: Registry) -> None:
     """Fill an empty registry."""
     for module in _MODULES:
         registry.register(module)
-    for manifest in manifests():
-        registry.register(manifest.load("functions", "MODULE") or Module())
     for alias, name in _ALIASES.items():
         registry.add_alias(alias, name)

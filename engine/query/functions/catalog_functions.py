@@ -14,13 +14,17 @@ from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.txn.session_sequences import SessionSettings
 from exdbsql.schema.base.identifiers import NOT_A_NAME
+from exdbsql.schema.base.manifests import extensions
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
 
-EXTENSIONS: Final = [("plpgsql", "1.0", "PL/pgSQL procedural language")]
-"""The name, version and comment of each extension."""
+EXTENSIONS: Final = [
+    *((one.name, one.version, one.comment) for one in extensions().values()),
+    ("plpgsql", "1.0", "PL/pgSQL procedural language"),
+]
+"""The name, version and comment of each available extension."""
 
 
 def _session_settings(transaction: Any) -> SessionSettings | None:

@@ -9,7 +9,7 @@ away from zero, round floats half to even, and truncate text to the length of a 
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext
+from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext, folder_of
 from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
@@ -122,12 +122,12 @@ def _wider_number(left: SqlType, right: SqlType) -> SqlType:
 def can_convert_implicitly(source: SqlType, target: SqlType) -> bool:
     """Whether a value converts without being told to."""
     if source.name == target.name or (source.is_text and target.is_text):
-        return True
+        return folder_of(source) is folder_of(target)  # A user's type may have the name of a folder's.
     if source.is_record and target.is_record:
         return _can_convert_row(source, target)
     if source.element is not None and target.element is not None:
         return can_convert_implicitly(source.element, target.element)
-    cast = REGISTRY.casts.get((source.name, target.name))
+    cast = REGISTRY.cast(source, target)
     if cast is not None and cast.context is CastContext.IMPLICIT:
         return True
     base = source.represented_as
@@ -159,8 +159,7 @@ def _is_string(t: SqlType) -> bool:
 
 
 def _find_cast(source: SqlType, target: SqlType) -> Cast | None:
-    casts = REGISTRY.casts
-    return casts.get((source.name, target.name)) or casts.get((source.represented_as.name, target.name))
+    return REGISTRY.cast(source, target) or REGISTRY.cast(source.represented_as, target)
 
 
 def convert(expr: Expr, target: SqlType) -> Expr:

@@ -14,6 +14,7 @@ from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.functions.registry import Module, RoutineKind, Signature
 from exdbsql.engine.query.functions.signatures import Function, Kind
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
+from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import (
     DOUBLE,
@@ -87,9 +88,11 @@ def signature_of(function: Function, kind: RoutineKind) -> Signature:
     return Signature(function.name, args, name, kind, volatility, *flags)
 
 
-def _value_types() -> list[SqlType]:
+def _value_types(folder: Manifest | None = None) -> list[SqlType]:
     """The types that have operators of their own. varchar uses those of text, and cidr those of inet."""
-    found = (SqlType(one.name) for one in TYPES if one.conversions is not None and one.spellings != ("cidr",))
+    found = (
+        SqlType(one.name) for one in TYPES.of(folder) if one.conversions is not None and one.spellings != ("cidr",)
+    )
     return [t for t in found if t not in (VARCHAR, REGPROC) and t.name != "record"]
 
 
@@ -165,16 +168,24 @@ def _window_functions() -> Iterator[Signature]:
     return (Signature(*form, RoutineKind.WINDOW, strict=bool(form[1])) for form in forms)
 
 
-def _io_functions() -> Iterator[Signature]:
+def _io_functions(folder: Manifest | None = None) -> Iterator[Signature]:
     """The functions that ``pg_type`` names. Drivers choose their codecs by these names, but SQL can call only a few."""
-    kinds = [(one.io_function(""), one.name) for one in TYPES]
-    for prefix, name in (*kinds, ("array_", "anyarray"), ("enum_", "anyenum"), ("domain_", _ANY)):
+    kinds = [(one.io_function(""), one.name) for one in TYPES.of(folder)]
+    generic = (("array_", "anyarray"), ("enum_", "anyenum"), ("domain_", _ANY)) if folder is None else ()
+    for prefix, name in (*kinds, *generic):
         more = ("oid", "integer") if prefix in ("array_", "record_", "domain_") else ()
         yield Signature(f"{prefix}in", ("cstring", *more), name)
         yield Signature(f"{prefix}recv", ("internal", *more), name)
         if prefix != "domain_":
             yield Signature(f"{prefix}out", (name,), "cstring")
             yield Signature(f"{prefix}send", (name,), "bytea")
+
+
+def of_folder(folder: Manifest) -> Iterator[Signature]:
+    """What the binder's rules provide for the types of a folder."""
+    ordered = [t for t in _value_types(folder) if t.has_order]
+    yield from (_operator(name, (t.name, t.name), "boolean") for t in ordered for name in COMPARISONS)
+    yield from _io_functions(folder)
 
 
 def _declared() -> Iterator[Signature]:

@@ -1,11 +1,13 @@
 """The casts of ``name``, ``oid``, ``xid`` and the types such as ``regclass``."""
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
 from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext, Module
 from exdbsql.engine.query.functions.standard_casts import STRINGS
 from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.manifests import listing, manifests
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NAME, OID, REGPROC, SMALLINT, TEXT, XID, SqlType
 from exdbsql.schema.values.conversion import out_of_range
 
@@ -21,12 +23,18 @@ def _bigint_to_oid(value: int) -> int:
 @text_cache(512)
 def routine_oid(name: str) -> int:
     """The OID of a built-in function, or 0."""
-    return next((oid for oid, one in REGISTRY.signatures.items() if one.name == name), 0)
+    return next((oid for _, oid, _ in REGISTRY.named(name)), 0) or _io_function_oid(name)
+
+
+def _io_function_oid(name: str) -> int:
+    folders = listing("types", re.sub("_?(in|out|recv|send)$", "", name))
+    folders = folders or tuple(one for one in manifests() if one.version is None)  # Types may share these functions.
+    return next((oid for one in folders for oid, own in REGISTRY.of(one).signatures.items() if own.name == name), 0)
 
 
 def routine_name(oid: int) -> str:
     """The value of a regproc."""
-    found = REGISTRY.signatures.get(oid)
+    found = REGISTRY.signature(oid)
     return str(oid or "-") if found is None else found.name
 
 

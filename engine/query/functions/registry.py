@@ -1,17 +1,20 @@
 """The registry of built-in casts, operators and functions.
 
 The binder looks them up here, and ``pg_cast``, ``pg_operator``, ``pg_proc`` and ``pg_aggregate`` list the same entries.
-To add some, write a `Module` and name it in :mod:`exdbsql.engine.query.functions.built_in`. Types are registered in
+To add some, write a `Module` in a folder of :mod:`exdbsql.extensions`, which is loaded on first use. The core modules
+are listed in :mod:`exdbsql.engine.query.functions.built_in`. Types are registered in
 :mod:`exdbsql.schema.types.registry`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from exdbsql.schema.base.manifests import Manifest, extensions, listing, manifests
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -19,6 +22,16 @@ if TYPE_CHECKING:
 
 _FIRST_ROUTINE_OID: Final = 7000
 """Built-in objects must stay below 16384, or pg_dump takes them for the user's."""
+_FIRST_FOLDER_OID: Final = 9500
+_FIRST_EXTENSION_OID: Final = 2**30 + 2**16
+"""Above the OIDs that are derived from the names of the user's objects."""
+BLOCK: Final = 1000
+"""The number of OIDs that a folder has."""
+_CORE_SYMBOLS: Final = frozenset(("||", "~", "~*", "~~", "~~*", "+", "-", "*", "/", "&", "|", "#", "<<", ">>"))
+"""The operators whose meaning for strings and untyped literals no folder changes."""
+
+Types = Sequence[SqlType | None]
+"""The types of arguments. An untyped literal has None."""
 
 
 class CastContext(Enum):
@@ -87,56 +100,140 @@ class Module:
     aggregates: Sequence[Function] = ()
 
 
-class Registry:
-    """The entries of all registered modules. Among equally good overloads, the one registered first wins.
+class Entries:
+    """The entries of the core modules or of one folder. Among equally good overloads, the one registered first wins.
 
     Attributes:
         casts: by the names of the source and target types.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, folder: Manifest | None = None) -> None:
         self.functions: dict[str, list[Function]] = {}
         self.operators: dict[str, list[Function]] = {}
         self.aggregates: dict[str, list[Function]] = {}
         self.casts: dict[tuple[str, str], Cast] = {}
+        self._folder = folder
         self._modules: list[Module] = []
-        self._signatures: dict[int, Signature] | None = None
 
     def register(self, module: Module) -> None:
         """Add the entries of a module."""
-        for table, entries in ((self.functions, module.functions), (self.operators, module.operators)):
+        tables = self.functions, self.operators, self.aggregates
+        for table, entries in zip(tables, (module.functions, module.operators, module.aggregates), strict=True):
             for entry in entries:
                 table.setdefault(entry.name, []).append(entry)
-        for entry in module.aggregates:
-            self.aggregates.setdefault(entry.name, []).append(entry)
         self.casts.update({(cast.source.name, cast.target.name): cast for cast in module.casts})
         self._modules.append(module)
-        self._signatures = None
 
     def add_alias(self, alias: str, name: str) -> None:
         """Give a function a second name. A plan has the first name, so that calls by either name are equal."""
         self.functions[alias] = self.functions[name]
-        self._signatures = None
+
+    @cached_property
+    def signatures(self) -> dict[int, Signature]:
+        """The routines and operators by OID. The OIDs are the same on all nodes of one version."""
+        from exdbsql.engine.query.functions.described import of_folder, signature_of  # It imports this module.
+
+        found = {(one.name, one.args): one for one in (of_folder(self._folder) if self._folder else ())}
+        for module in reversed(self._modules):
+            found |= {(one.name, one.args): one for one in module.declared()}
+        for kind, table in ((RoutineKind.FUNCTION, self.functions), (RoutineKind.OPERATOR, self.operators)):
+            for name, overloads in table.items():
+                for one in (signature_of(entry, kind)._replace(name=name) for entry in reversed(overloads)):
+                    found[name, one.args] = one
+        for entry in (entry for overloads in self.aggregates.values() for entry in overloads):
+            one = signature_of(entry, RoutineKind.AGGREGATE)._replace(strict=False)
+            found[one.name, one.args] = one
+        return {oid: found[key] for oid, key in enumerate(sorted(found), first_oid(self._folder))}
 
     @property
-    def signatures(self) -> dict[int, Signature]:
-        """All routines and operators by OID. The OIDs are the same on all nodes of one version."""
-        if self._signatures is None:
-            from exdbsql.engine.query.functions.described import signature_of  # It imports this module.
+    def numbered_casts(self) -> Iterable[tuple[int, Cast]]:
+        """The casts with their OIDs."""
+        return enumerate(self.casts.values(), first_oid(self._folder))
 
-            found: dict[tuple[str, tuple[str, ...]], Signature] = {}
-            for kind, table in ((RoutineKind.FUNCTION, self.functions), (RoutineKind.OPERATOR, self.operators)):
-                for name, overloads in table.items():
-                    for entry in overloads:
-                        one = signature_of(entry, kind)._replace(name=name)
-                        found.setdefault((name, one.args), one)
-            for entry in (entry for overloads in self.aggregates.values() for entry in overloads):
-                one = signature_of(entry, RoutineKind.AGGREGATE)._replace(strict=False)
-                found[one.name, one.args] = one
-            for module in self._modules:
-                found = {(one.name, one.args): one for one in module.declared()} | found
-            self._signatures = {oid: found[key] for oid, key in enumerate(sorted(found), _FIRST_ROUTINE_OID)}
-        return self._signatures
+
+def first_oid(folder: Manifest | None) -> int:
+    """The first OID of the block for a folder's routines and operators, and for its casts. None stands for the core."""
+    if folder is None:
+        return _FIRST_ROUTINE_OID
+    if folder.version is None:
+        return _FIRST_FOLDER_OID + BLOCK * [one for one in manifests() if one.version is None].index(folder)
+    return _FIRST_EXTENSION_OID + BLOCK * list(extensions()).index(folder.name)
+
+
+def folder_of(kind: SqlType | None) -> Manifest | None:
+    """The folder that defines a type, or the elements of an array type."""
+    t = kind and (kind.element or kind)
+    found = listing("types", t.name) if t is not None and t.labels is None and t.attributes is None else ()
+    return found[0] if found else None
+
+
+class Registry(Entries):
+    """The core entries, and the lookups that add those of the folders.
+
+    A lookup chooses its folders by its arguments alone, so its result does not depend on what is loaded.
+    """
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._loaded: dict[Manifest, Entries] = {}
+
+    def of(self, folder: Manifest) -> Entries:
+        """The entries of a folder. Threads that load it at once all get the result of the first."""
+        if folder not in self._loaded:
+            entries = Entries(folder)
+            entries.register(folder.load("functions", "MODULE") or Module())
+            self._loaded.setdefault(folder, entries)
+        return self._loaded[folder]
+
+    def _overloads(self, table: str, name: str, types: Types, installed: Container[str] | None) -> list[Function]:
+        """Those of the core and of the folders of `types`. Unless `installed` is None, also of the available folders."""
+        found: list[Function] = getattr(self, table).get(name, [])
+        for folder in listing("operators" if table == "operators" else "functions", name):
+            is_available = installed is not None and (folder.version is None or folder.name in installed)
+            if is_available or folder in map(folder_of, types):
+                found = found + getattr(self.of(folder), table).get(name, [])
+        return found
+
+    def functions_for(self, name: str, types: Types, installed: Container[str]) -> list[Function]:
+        """The overloads that a call may mean. A folder overloads a core function only for its own types."""
+        return self._overloads("functions", name, types, None if name in self.functions else installed)
+
+    def all_functions(self, name: str, installed: Container[str]) -> list[Function]:
+        """The overloads of all available folders. An argument may convert implicitly to the type of one."""
+        return self._overloads("functions", name, (), installed)
+
+    def aggregates_for(self, name: str, types: Types, installed: Container[str] | None) -> list[Function]:
+        """Like `functions_for`. `installed` is None for the name of a core aggregate."""
+        return self._overloads("aggregates", name, types, installed)
+
+    def operators_for(self, symbol: str, types: Types, installed: Container[str] = ()) -> list[Function]:
+        """The overloads that an operator may mean. A folder overloads a core one for its own types and for strings."""
+        is_open = symbol not in self.operators or all(t is None or t.is_text or folder_of(t) for t in types)
+        return self._overloads(
+            "operators", symbol, types, installed if is_open and symbol not in _CORE_SYMBOLS else None
+        )
+
+    def cast(self, source: SqlType, target: SqlType) -> Cast | None:
+        """The registered cast between two types."""
+        key = source.name, target.name
+        found = self.casts.get(key)
+        if found is None and not any(
+            (t.element or t).is_enum or (t.element or t).is_composite for t in (source, target)
+        ):
+            for folder in filter(None, map(folder_of, (source, target))):
+                found = found or self.of(folder).casts.get(key)
+        return found
+
+    def signature(self, oid: int) -> Signature | None:
+        """The routine or operator with an OID."""
+        owner = next((self.of(one) for one in manifests() if 0 <= oid - first_oid(one) < BLOCK), self)
+        return owner.signatures.get(oid)
+
+    def named(self, name: str) -> Iterator[tuple[Manifest | None, int, Signature]]:
+        """The routines of a name, each with its folder and its OID. The core ones come first."""
+        for folder in (None, *listing("functions", name)):
+            signatures = (self if folder is None else self.of(folder)).signatures.items()
+            yield from ((folder, oid, one) for oid, one in signatures if one.name == name)
 
 
 REGISTRY: Final = Registry()

@@ -13,15 +13,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from functools import cache
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
+from exdbsql.engine.query.functions.registry import folder_of
 from exdbsql.schema.base.declared_settings import DeclaredSetting
-from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.model.routines import Volatility
-from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
 
 
@@ -108,16 +106,7 @@ class Resolved:
 
 def is_extension_type(kind: Kind | None) -> bool:
     """Whether a folder of :mod:`exdbsql.extensions` defines a type, or the elements of an array type."""
-    if not isinstance(kind, SqlType):
-        return False
-    t = kind.element or kind
-    return t.labels is None and t.attributes is None and _is_in_manifest(t.name)
-
-
-@cache
-def _is_in_manifest(name: str) -> bool:
-    definition = TYPES.by_name.get(name)
-    return definition is not None and any(definition.short_name in manifest.types for manifest in manifests())
+    return isinstance(kind, SqlType) and folder_of(kind) is not None
 
 
 def takes_extension_type(function: Function) -> bool:

@@ -3,7 +3,7 @@
 The binder asks here before it applies its own rules for an operator.
 """
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, convert
 from exdbsql.engine.query.functions.registry import REGISTRY
@@ -12,7 +12,7 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 
-def overload(op: str, types: Sequence[SqlType | None]) -> Resolved | None:
+def overload(op: str, types: Sequence[SqlType | None], installed: Container[str] = ()) -> Resolved | None:
     """The overload for one or two operands, of which one has an extension's type or none has a type.
 
     None means that the binder's rules apply.
@@ -20,7 +20,7 @@ def overload(op: str, types: Sequence[SqlType | None]) -> Resolved | None:
     known = next((t for t in types if t is not None), None)
     if known is not None and not any(map(is_extension_type, types)):
         return None
-    candidates = [one for one in REGISTRY.operators.get(op, ()) if len(one.args) == len(types)]
+    candidates = [one for one in REGISTRY.operators_for(op, types, installed) if len(one.args) == len(types)]
     if known is None:
         strings = [one for one in candidates if all(kind == TEXT for kind in one.args)]
         is_only = len(candidates) == 1 and takes_extension_type(candidates[0])

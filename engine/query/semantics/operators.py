@@ -119,9 +119,9 @@ def find_operator(context: StatementContext, node: syntax.Node, op: str, left: E
 
     An operand of unknown type is taken for one of the other's type if there is an operator for it, as in PostgreSQL.
     """
-    candidates = REGISTRY.operators.get(op)
+    candidates = REGISTRY.operators_for(op, (left.type, right.type), context.names.extensions)
     known = left.type or right.type
-    if candidates is None or known is None or (known.is_numeric and left.type and right.type and right.type.is_numeric):
+    if not candidates or known is None or (known.is_numeric and left.type and right.type and right.type.is_numeric):
         return None
     types = (left.type, right.type)
     if types == (DATE, DATE) or (None in types and known == DATE):

@@ -42,7 +42,7 @@ class PlanDependencies:
         linked = (name for table, removes in changed for name in _linked(dictionary, table, removes=removes))
         needed = _with_references(dictionary, looked_up).union(linked)
         self._path = names.path
-        self._visible = names.searched, dictionary.hidden, bool(dictionary.routines)
+        self._visible = _visible(names)
         self._states = {name: (_state(definitions, names, name), dictionary.routines.get(name)) for name in needed}
         self.definitions = Definitions(dictionary, {name: tables[name] for name in needed if name in tables})
         self._indexes = [index for store in self.definitions.tables.values() for index in store.indexes.values()]
@@ -59,10 +59,15 @@ class PlanDependencies:
             return definitions.dictionary is self.definitions.dictionary
         names = names or Names(definitions.dictionary, self._path)
         dictionary = definitions.dictionary
-        return self._visible == (names.searched, dictionary.hidden, bool(dictionary.routines)) and all(
+        return self._visible == _visible(names) and all(
             (_state(definitions, names, name), dictionary.routines.get(name)) == state
             for name, state in self._states.items()
         )
+
+
+def _visible(names: Names) -> tuple[object, ...]:
+    """What the meaning of any name depends on."""
+    return names.searched, names.dictionary.hidden, bool(names.dictionary.routines), names.extensions
 
 
 def _with_references(dictionary: Dictionary, names: set[str]) -> set[str]:

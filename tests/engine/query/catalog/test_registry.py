@@ -10,9 +10,18 @@ import exdbsql
 from exdbsql.engine.query.binder.calls import FORMS
 from exdbsql.engine.query.catalog.system_views import PG_CATALOG
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
-from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext, Module, Registry, RoutineKind
+from exdbsql.engine.query.functions.registry import (
+    REGISTRY,
+    Cast,
+    CastContext,
+    Module,
+    Registry,
+    RoutineKind,
+    first_oid,
+)
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.txn.sequences import SequenceValues
+from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.model.domains import FIELD_CHECK
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import INTEGER, TEXT
@@ -54,7 +63,7 @@ def test_references_between_the_catalogs_resolve(con):
     types += " UNION SELECT oprright FROM pg_operator UNION SELECT casttarget FROM pg_cast"
     assert con.execute(f"{types} EXCEPT SELECT oid FROM pg_type").fetchall() == []
     assert con.execute("SELECT typinput::oid FROM pg_type EXCEPT SELECT oid FROM pg_proc").fetchall() == []
-    assert max(REGISTRY.signatures) < 16384
+    assert max(REGISTRY.signatures) < min(map(first_oid, manifests()))
 
 
 def test_every_catalog_has_rows_of_its_columns_and_an_oid(con):
@@ -69,7 +78,6 @@ def test_a_module_adds_its_entries():
     registry = Registry()
     cast = Cast(TEXT, INTEGER, CastContext.EXPLICIT, "len({0})")
     registry.register(Module([Function("twice", (INTEGER,), INTEGER, "2 * {0}")], casts=[cast]))
-    assert [one.name for one in registry.signatures.values()] == ["twice"]
     registry.register(Module(operators=[Function("##", (TEXT, TEXT), TEXT, "{0} + {1}")]))
     assert [one.name for one in registry.signatures.values()] == ["##", "twice"]
     assert registry.casts == {("text", "integer"): cast}

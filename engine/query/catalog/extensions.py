@@ -1,0 +1,55 @@
+"""Builds the catalogs of extensions, and lists their members."""
+
+from collections.abc import Iterator
+from typing import Final
+
+from exdbsql.engine.query.catalog import index_methods, oids, roles
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
+from exdbsql.engine.query.functions.catalog_functions import EXTENSIONS
+from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
+from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.types.registry import TYPES
+
+
+def members(source: CatalogSource, folder: Manifest) -> Iterator[tuple[str, int]]:
+    """The catalog and the OID of each object of an extension. pg_dump leaves them to CREATE EXTENSION."""
+    entries = REGISTRY.of(folder)
+    yield from (("pg_type", oid) for t in TYPES.of(folder) for oid in (t.oid, t.array_oid) if oid)
+    for oid, one in entries.signatures.items():
+        yield "pg_operator" if one.kind is RoutineKind.OPERATOR else "pg_proc", oid
+    yield from (("pg_cast", oid) for oid, _ in entries.numbered_casts)
+    for listed in index_methods.listed_classes(source):
+        if listed.folder is folder:
+            yield from ((catalog, listed.oid) for catalog in ("pg_opclass", "pg_opfamily"))
+            yield from [("pg_am", oids.method_oid(listed.method))] * (listed.method not in oids.METHODS)
+
+
+def _installed(source: CatalogSource) -> Rows:
+    yield oids.PLPGSQL_EXTENSION, "plpgsql", oids.OWNER, oids.NAMESPACES["pg_catalog"], False, "1.0", None, None
+    for one in source.extensions:
+        name, namespace = one.manifest.name, oids.namespace_oid(source.folders[one.manifest])
+        owner = roles.owner_id(source.access, ObjectKey("extension", one.name))
+        yield oids.extension_oid(name), name, owner, namespace, True, one.version, None, None
+
+
+def _available(source: CatalogSource) -> list[tuple[str, str | None, str | None, str]]:
+    installed = {"plpgsql": "1.0"} | {one.manifest.name: one.version for one in source.extensions}
+    return [(name, version, installed.get(name), comment) for name, version, comment in EXTENSIONS]
+
+
+def _versions(source: CatalogSource) -> Rows:
+    for name, version, installed, comment in _available(source):
+        schema = "pg_catalog" if name == "plpgsql" else None
+        yield name, version, installed == version, True, True, schema is None, schema, None, comment
+
+
+RELATIONS: Final = {
+    "pg_extension": SystemView(
+        "oid:o extname:n extowner:o extnamespace:o extrelocatable:b extversion extconfig:O extcondition:T", _installed
+    ),
+    "pg_available_extensions": SystemView("name:n default_version installed_version comment", _available),
+    "pg_available_extension_versions": SystemView(
+        "name:n version installed:b superuser:b trusted:b relocatable:b schema:n requires:N comment", _versions
+    ),
+}

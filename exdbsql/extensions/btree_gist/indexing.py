@@ -1,0 +1,12 @@
+"""The operator classes. They have no terms, because an index compares the values of such a column."""
+
+from typing import Final
+
+from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.extensions.btree_gist import INDEXED_TYPES
+from exdbsql.schema.types.registry import TYPES
+
+OPERATOR_CLASSES: Final = tuple(
+    OperatorClass(name, "gist", TYPES.by_short_name[kind].name, is_default=True, excludes=("=", "<>"))
+    for name, kind in INDEXED_TYPES.items()
+)

@@ -1,0 +1,114 @@
+"""Applies the statements on extensions. Each function checks its own privileges."""
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.manifests import Manifest, extensions
+from exdbsql.schema.base.stored_names import bare_name, split_name, stored_name
+from exdbsql.schema.changes.extension_uses import dependents, described_dependent, without_dependents
+from exdbsql.schema.changes.ownership import require_schema
+from exdbsql.schema.changes.routine_uses import Use
+from exdbsql.schema.changes.type_rules import in_use, require_no_such_type
+from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, denied, initial_acl
+from exdbsql.schema.model.extensions import Extension
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def _create(dictionary: "Dictionary", statement: ddl.CreateExtension) -> "Dictionary":
+    name, role, access = statement.name, statement.role, dictionary.access
+    manifest = extensions()[bare_name(name)]
+    if name in dictionary.extensions:
+        if statement.if_not_exists:
+            return dictionary
+        raise ProgrammingError(f'extension "{name}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
+    version = _version(manifest, statement.version)
+    _require_room(dictionary, manifest, statement.schema)
+    if not access.allows(role, database_key(name), "CREATE"):
+        error = denied(f'permission denied to create extension "{name}"')
+        error.hint = "Must have CREATE privilege on current database to create this extension."
+        raise error
+    if role != SUPERUSER:
+        access = replace(access, objects=access.objects.set(_key(name), initial_acl("extension", role)))
+    made = Extension(name, statement.schema, version, manifest.comment)
+    return dictionary.changed(extensions=dictionary.extensions.set(name, made), access=access)
+
+
+def _key(name: str) -> ObjectKey:
+    return ObjectKey("extension", name)
+
+
+def _version(manifest: Manifest, wanted: str | None) -> str:
+    assert manifest.version is not None
+    if wanted not in (None, manifest.version):
+        message = f'extension "{manifest.name}" has no installation script nor update path for version "{wanted}"'
+        hint = f"The only version is {manifest.version}."
+        raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint)
+    return manifest.version
+
+
+def _require_room(dictionary: "Dictionary", manifest: Manifest, schema: str) -> None:
+    """The schema exists, and none of its types or relations has the name of one of the extension's types."""
+    if bare_name(schema) != "pg_catalog":
+        require_schema(dictionary, schema)
+    for word in manifest.types:
+        for taken in (dictionary.types, dictionary.tables, dictionary.views):
+            require_no_such_type(stored_name(split_name(schema)[0], bare_name(schema), word), taken)
+
+
+def _owned(dictionary: "Dictionary", name: str, role: str) -> Extension:
+    if name not in dictionary.extensions:
+        raise ProgrammingError(f'extension "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+    dictionary.access.require_owner(role, _key(name))
+    return dictionary.extensions[name]
+
+
+def _replaced(dictionary: "Dictionary", made: Extension) -> "Dictionary":
+    is_same = dictionary.extensions[made.name] == made
+    return dictionary if is_same else dictionary.changed(extensions=dictionary.extensions.set(made.name, made))
+
+
+def _alter(dictionary: "Dictionary", statement: ddl.AlterExtension) -> "Dictionary":
+    old, schema = _owned(dictionary, statement.name, statement.role), statement.schema
+    if schema is None:
+        return _replaced(dictionary, old._replace(version=_version(old.manifest, statement.version)))
+    _require_room(dictionary, old.manifest, schema)
+    dictionary.access.require(statement.role, ObjectKey("schema", schema), "CREATE")
+    return _replaced(dictionary, old._replace(schema=schema))
+
+
+def _comment(dictionary: "Dictionary", statement: ddl.CommentOnExtension) -> "Dictionary":
+    return _replaced(dictionary, _owned(dictionary, statement.name, statement.role)._replace(comment=statement.text))
+
+
+def _drop(dictionary: "Dictionary", statement: ddl.DropExtension) -> "Dictionary":
+    names = [name for name in statement.names if name in dictionary.extensions or not statement.if_exists]
+    for extension in [_owned(dictionary, name, statement.role) for name in dict.fromkeys(names)]:
+        found = dependents(dictionary, extension.name)
+        if found and not statement.cascade:
+            raise extension_in_use(dictionary, extension.name, found)
+        made = without_dependents(dictionary, found)
+        access = made.access
+        if _key(extension.name) in access.objects:
+            access = replace(access, objects=access.objects.without([_key(extension.name)]))
+        dictionary = made.changed(extensions=made.extensions.without([extension.name]), access=access)
+    return dictionary
+
+
+def extension_in_use(dictionary: "Dictionary", name: str, found: list[Use]) -> ProgrammingError:
+    """The error 2BP01."""
+    lines = (f"{described_dependent(dictionary, one)} depends on extension {name}" for one in found)
+    return in_use(f"extension {name}", list(dict.fromkeys(lines)))
+
+
+EXTENSION_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[["Dictionary", Any], "Dictionary"]]] = {
+    ddl.CreateExtension: _create,
+    ddl.AlterExtension: _alter,
+    ddl.CommentOnExtension: _comment,
+    ddl.DropExtension: _drop,
+}

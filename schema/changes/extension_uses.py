@@ -1,0 +1,123 @@
+"""Finds and drops the objects that depend on an extension, and refuses those whose extension is not installed.
+
+The lookups of the dictionary give the candidates. A stored text depends on an extension if it binds only with it.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.manifests import extensions, install_hint, listing
+from exdbsql.schema.base.stored_names import bare_name, split_name
+from exdbsql.schema.changes.routine_drops import without_uses
+from exdbsql.schema.changes.routine_uses import Use, described, entries_with
+from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.ddl_actions import DropColumn
+from exdbsql.schema.model.dependencies import Member, declared_members
+from exdbsql.schema.model.extensions import mentioned_extensions
+from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.stored_texts import StoredText, texts_of
+from exdbsql.schema.model.triggers import Trigger
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+_LIKE: Final = {"column": "generated", "domain": "domain default"}
+"""For a place with a declared type, the place of a text that goes with the same object."""
+
+
+def dependents(dictionary: "Dictionary", name: str) -> list[Use]:
+    """The objects that depend on an extension directly. The places are those of `StoredText` and `Member`."""
+    own = bare_name(name)
+    without = _without(dictionary, lambda other: bare_name(other) == own)
+    found = []
+    for part, _, value in entries_with(dictionary, ("extension", name)):
+        members = (one for one in declared_members(part, value) if one.extension == own)
+        found += [Use(*one[2:]) for one in members if one.name or _is_scalar(dictionary, one)]
+        for text in texts_of(part, value):
+            if own in mentioned_extensions(text.text) and _binds(dictionary, text) and not _binds(without, text):
+                is_whole = isinstance(text.owner, Routine | Trigger)
+                found.append(Use(text.owner) if is_whole else Use(text.owner, text.place, text.member))
+    return found
+
+
+def _is_scalar(dictionary: "Dictionary", member: Member) -> bool:
+    """Whether the key of an index is a column whose type has no default class but that of the extension."""
+    if not member.part:
+        return False
+    kind = dictionary.tables[member.owner.table].column(member.part).type
+    return not (kind.is_array or kind.is_json or (kind.definition and listing("types", kind.name)))
+
+
+def _without(dictionary: "Dictionary", is_hidden: Callable[[str], bool]) -> "Dictionary":
+    return replace(dictionary, extensions=dictionary.extensions.without(filter(is_hidden, dictionary.extensions)))
+
+
+def _is_elsewhere(name: str, other: str) -> bool:
+    return split_name(name)[0] != split_name(other)[0]
+
+
+def _binds(dictionary: "Dictionary", text: StoredText) -> bool:
+    try:
+        resolver().called_routines(text, dictionary)
+    except Error:
+        return False
+    return True
+
+
+def described_dependent(dictionary: "Dictionary", use: Use) -> str:
+    """The object as PostgreSQL's messages name it."""
+    if use.place == "field":
+        return f"column {use.member} of composite type {use.owner.name}"
+    return described(dictionary, use._replace(place=_LIKE.get(use.place, use.place)))
+
+
+def without_dependents(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictionary":
+    """The dictionary after CASCADE. An object may have gone with an earlier one."""
+    for owner, place, member in sorted(uses, key=lambda use: use.place in ("column", "field", "domain")):
+        if place == "field":
+            change = ddl.AttributeChange("drop", member, None, True)
+            dictionary = dictionary.with_ddl(ddl.AlterType(owner.name, ddl.ChangeAttributes((change,))))
+        elif place == "column" and owner.query is None:
+            dictionary = dictionary.with_ddl(ddl.AlterTable(owner.name, (DropColumn(member, True, True),)))
+        else:
+            dictionary = without_uses(dictionary, [Use(owner, {**_LIKE, "column": "query"}.get(place, place), member)])
+    return dictionary
+
+
+def require_extensions(before: "Dictionary", made: "Dictionary") -> None:
+    """Raise 42704 or 42883 if a new definition uses an extension that its database lacks.
+
+    An operator class needs no extension, because stored indexes may name one without it.
+    """
+    for part, key, value, name in _missing(before, made):
+        for one in declared_members(part, value):
+            if one.extension == bare_name(name) and one.place != "index":
+                hint = install_hint(extensions()[one.extension])
+                raise ProgrammingError(
+                    f'type "{one.name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint
+                )
+        if any(bare_name(other) == bare_name(name) for other in made.extensions):  # The binder sees all databases.
+            for text in texts_of(part, value):
+                if _binds(made, text):
+                    resolver().called_routines(text, _without(made, partial(_is_elsewhere, key)))
+
+
+def _missing(before: "Dictionary", made: "Dictionary") -> Iterator[tuple[str, Any, Any, str]]:
+    """The changed entries that may use an absent extension. A temporary object has no database in its name."""
+    for part, key, _, value in changed_entries(parts_of(before), parts_of(made)):
+        for word, name, *_ in (term for term in made.terms_of(part, key) if len(term) > 1):
+            if word == "extension" and name not in made.extensions and not _is_temporary(made, part, key, value):
+                yield part, key, value, name
+
+
+def _is_temporary(dictionary: "Dictionary", part: str, key: str, value: Any) -> bool:
+    if part in ("indexes", "triggers"):
+        relation = value.table if part == "indexes" else key
+        value = dictionary.tables.get(relation) or dictionary.views.get(relation)
+    return value is None or bool(getattr(value[0] if part == "routines" else value, "is_temporary", False))

@@ -1,0 +1,77 @@
+"""Installed extensions, and the names of their members in SQL text.
+
+Stored text names a type or a function of an extension as ``pg_catalog.name``. That spelling depends neither on a search
+path nor on the extension's schema, and no object of a user can take it over.
+"""
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, NamedTuple
+
+from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.manifests import Manifest, extensions, listing
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.tokens import TokenKind, tokenize
+from exdbsql.schema.model.canonical import canonical_tokens
+from exdbsql.schema.types.type_names import unreserved_folder
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.search_path import Names
+
+
+class Extension(NamedTuple):
+    """An extension in one database. `name` and `schema` are stored names, both in the form of a schema's."""
+
+    name: str
+    schema: str
+    version: str
+    comment: str | None
+
+    @property
+    def manifest(self) -> Manifest:
+        """What the extension provides."""
+        return extensions()[bare_name(self.name)]
+
+
+def create_extension_sql(extension: Extension, *, stored: bool = True) -> list[str]:
+    """The statements that install an extension. Without `stored`, they are for a session in its database."""
+    name, schema = (quote_name(one if stored else bare_name(one)) for one in (extension.name, extension.schema))
+    script = [f"CREATE EXTENSION IF NOT EXISTS {name} WITH SCHEMA {schema};"]
+    if extension.comment != extension.manifest.comment:
+        text = "NULL" if extension.comment is None else quote_text(extension.comment)
+        script.append(f"COMMENT ON EXTENSION {name} IS {text};")
+    return script
+
+
+@text_cache(4096)
+def mentioned_extensions(text: str) -> tuple[str, ...]:
+    """The extensions whose members a text may use. Only the binder can tell whether it does."""
+    return tuple(sorted({one.name for one, _ in mentioned_members(text)}))
+
+
+def mentioned_members(text: str) -> Iterator[tuple[Manifest, str]]:
+    """The words and symbols of a text that may mean a member of an extension.
+
+    The operators of an extension with types are omitted, because their operands already depend on it.
+    """
+    tokens = canonical_tokens(text)
+    for at, token in enumerate(tokens):
+        found: tuple[Manifest, ...] = ()
+        if token.kind is TokenKind.SYMBOL:
+            found = tuple(one for one in listing("operators", token.value) if not one.types)
+        elif token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+            is_called = at + 1 < len(tokens) and tokens[at + 1].is_symbol("(")
+            found = listing("types", token.value.removeprefix("_")) + listing("functions", token.value) * is_called
+        yield from ((one, token.value) for one in found if one.version)
+
+
+def with_shown_members(text: str, names: "Names") -> str:
+    """Stored text in which the types and functions of folders are named as the session would name them."""
+    tokens = tokenize(text) if "pg_catalog." in text else []
+    for at in reversed(range(len(tokens) - 2)):
+        schema, dot, name = tokens[at : at + 3]
+        if schema.is_word("pg_catalog") and dot.is_symbol(".") and name.kind is not TokenKind.STRING:
+            installed = (one for one in listing("functions", name.value) if one.name in names.extensions)
+            if (folder := unreserved_folder(name.value) or next(installed, None)) is not None:
+                text = text[: schema.start] + names.qualifier(folder, name.value) + text[name.start :]
+    return text
