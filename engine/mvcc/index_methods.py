@@ -36,6 +36,8 @@ def _is_from(manifest: Manifest, kind: SqlType) -> bool:
 def find_class(method: str, declared: str | None, kind: SqlType) -> OperatorClass | None:
     """Return the declared class, or the type's default, if it accepts the type."""
     names = {kind.name, "anyarray" if kind.is_array else _ALSO_ACCEPTED_AS.get(kind.name)}
+    if kind.definition is not None and kind.definition.layout[0] == "S" and declared and method not in ORDERED_METHODS:
+        names.add("text")  # The class takes the `str` of a string type's values.
     found = [one for one in CLASSES if one.type in names]
     for manifest in manifests():
         if _is_from(manifest, kind):

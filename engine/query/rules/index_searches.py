@@ -18,13 +18,14 @@ from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.library.similar_patterns import like_escape
 from exdbsql.engine.query.rules.candidate_indexes import Candidate, computed_candidate
 from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.engine.query.semantics.extension_operators import as_text
 from exdbsql.schema.types.sql_types import TEXT
 
 SEARCH_SHARE: Final = 0.0005
 """The selectivity of a condition that an inverted index serves, unless a sample shows more."""
 
 _MOST_BRANCHES: Final = 64
-_SYMBOLS: Final = {"LIKE": "~~", "ILIKE": "~~*"}
+_SYMBOLS: Final = {"LIKE": "~~", "ILIKE": "~~*", "REGEXP_LIKE": "~", "REGEXP_ILIKE": "~*"}
 _COMMUTATORS: Final = {"@>": "<@", "<@": "@>", **{symbol: symbol for symbol in ("=", "&&", "@@", "%", "-|-")}}
 _SAME_VALUE: Final = ("{0}", "map_array({0}, lambda e: e)")
 """The casts that change only the type."""
@@ -92,7 +93,7 @@ def _probe(
         commuted = kind.commutators.get(symbol) or _COMMUTATORS.get(symbol, "")
         for side, operator, operand in ((left, symbol, right), (right, commuted, left)):
             is_value = operator in kind.searches and rel not in used_rels(operand) and not is_volatile(operand)
-            if is_value and any(map(part.is_same, _without_casts(side))):
+            if is_value and any(map(part.is_same, _without_casts(side, kind))):
                 return (at, operator), operand
     return None
 
@@ -110,7 +111,10 @@ def _operation(condition: Expr) -> tuple[Expr, str, Expr] | None:
     return None
 
 
-def _without_casts(expr: Expr) -> Iterator[Expr]:
+def _without_casts(expr: Expr, kind: OperatorClass) -> Iterator[Expr]:
     yield expr
-    while isinstance(expr, Call) and expr.name == "cast" and expr.template in _SAME_VALUE:
+    while isinstance(expr, Call) and expr.name == "cast":
+        is_spelled = kind.type == "text" and expr.type == TEXT and as_text(expr.args[0]) is not expr.args[0]
+        if not (is_spelled or expr.template in _SAME_VALUE):
+            return
         yield (expr := expr.args[0])

@@ -1,4 +1,7 @@
-"""The operator classes of pg_trgm. A search names only trigrams that every matching text has."""
+"""The operator classes of pg_trgm. A search names only trigrams that every matching text has.
+
+The classes also take other string types, whose values they read with `str`.
+"""
 
 import re
 from collections.abc import Callable
@@ -21,8 +24,16 @@ _REGEX_ITEM: Final = re.compile(
     r"(?:([^\\.^$*+?()\[\]{}])|\\([ -/:-@\[-`{-~])|\\[dDsSwWmMyY]|[.^$]|\[\^?[^\\\[\]^][^\\\[\]]*\])"
     r"((?:[*+?]|\{[0-9,]+\})*)"
 )
-_FOLDS_OTHERWISE: Final = re.compile(r"[isIS\x80-\U0010ffff]")
-"""Characters that a regular expression may equate with one of another lower case, such as the long s."""
+_NOT_ASCII: Final = re.compile(r"[^\0-\x7f]")
+_LONG_S, _DOTLESS_I = "\u017f", "\u0131"
+
+
+def _terms(value: object) -> set[str]:
+    """The trigrams, also with the ASCII letters that a regular expression equates with two others if it ignores case."""
+    text = str(value)
+    if _LONG_S in text or _DOTLESS_I in text:
+        return trigrams(text) | trigrams(text.replace(_LONG_S, "s").replace(_DOTLESS_I, "i"))
+    return trigrams(text)
 
 
 def _with_parts(outline: str) -> Search:
@@ -35,8 +46,8 @@ def _with_parts(outline: str) -> Search:
     return all_of(map(Term, found))
 
 
-def _like(pattern: str) -> Search:
-    return _with_parts(_LIKE_SPECIAL.sub(lambda special: special[1] or _ANY, pattern))
+def _like(pattern: object) -> Search:
+    return _with_parts(_LIKE_SPECIAL.sub(lambda special: special[1] or _ANY, str(pattern)))
 
 
 def _outline(pattern: str) -> str:
@@ -50,6 +61,11 @@ def _outline(pattern: str) -> str:
     return "".join(known) + _ANY
 
 
+def _regex(pattern: object) -> Search:
+    """The match may ignore case, which equates some letters beyond ASCII whose lower cases differ."""
+    return _with_parts(_NOT_ASCII.sub(_ANY, _outline(str(pattern))))
+
+
 def _similar(text: str, threshold: float) -> Search:
     """No measure exceeds the share of the operand's trigrams that a text has."""
     terms = tuple(map(Term, trigrams(text)))
@@ -58,11 +74,11 @@ def _similar(text: str, threshold: float) -> Search:
 
 _THRESHOLDS: Final = {"%": THRESHOLD, "%>": WORD_THRESHOLD, "%>>": STRICT_THRESHOLD}
 _SEARCHES: Final[dict[str, Callable[..., Search]]] = {
-    "=": _with_parts,
+    "=": lambda value: _with_parts(str(value)),
     "~~": _like,
     "~~*": _like,
-    "~": lambda pattern: _with_parts(_outline(pattern)),
-    "~*": lambda pattern: _with_parts(_FOLDS_OTHERWISE.sub(_ANY, _outline(pattern))),
+    "~": _regex,
+    "~*": _regex,
     "%": _similar,
     "%>": _similar,
     "%>>": _similar,
@@ -72,7 +88,7 @@ OPERATOR_CLASSES: Final = tuple(
         f"{method}_trgm_ops",
         method,
         "text",
-        terms=trigrams,
+        terms=_terms,
         searches=_SEARCHES,
         settings=_THRESHOLDS,
         commutators={"<%": "%>", "<<%": "%>>"},

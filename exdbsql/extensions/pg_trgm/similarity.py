@@ -1,7 +1,7 @@
 """The three measures of similarity. Each is the ratio of shared trigrams to all trigrams, rounded to a real."""
 
 from collections.abc import Iterable, Sequence
-from itertools import islice
+from itertools import chain, islice
 from struct import Struct
 from typing import Final
 
@@ -30,19 +30,25 @@ def similarity(left: str, right: str) -> float:
 
 def word_similarity(wanted: str, text: str) -> float:
     """The greatest similarity of `wanted` to a run of trigrams in `text`."""
-    return _best_extent(_recent(wanted), ((one,) for word in by_word(text) for one in word), is_strict=False)
+    return _best_extent(_recent(wanted), text, is_strict=False)
 
 
 def strict_word_similarity(wanted: str, text: str) -> float:
     """The greatest similarity of `wanted` to a run of whole words in `text`."""
-    return _best_extent(_recent(wanted), by_word(text), is_strict=True)
+    return _best_extent(_recent(wanted), text, is_strict=True)
 
 
-def _best_extent(wanted: set[str], groups: Iterable[Sequence[str]], *, is_strict: bool) -> float:
+def _best_extent(wanted: set[str], text: str, *, is_strict: bool) -> float:
     """Extend a window group by group, and drop groups at its start whenever that raises the similarity.
 
     The search is greedy, like PostgreSQL's, so both find the same extent.
     """
+    words = by_word(text)
+    matching = [at for at, is_apart in enumerate(map(wanted.isdisjoint, words)) if not is_apart]
+    if not matching:
+        return 0.0
+    words = words[matching[0] : matching[-1] + 1]
+    groups: Iterable[Sequence[str]] = words if is_strict else zip(chain.from_iterable(words))
     window: dict[str, int] = {}  # the last group of each trigram, in ascending order
     best, shared = 0.0, 0
     for number, group in enumerate(groups):
@@ -51,7 +57,9 @@ def _best_extent(wanted: set[str], groups: Iterable[Sequence[str]], *, is_strict
             for trigram in group:
                 shared += window.pop(trigram, None) is None and trigram in wanted
                 window[trigram] = number
-        if may_end and shared:
+        if shared == len(window):  # Dropping can only lower the similarity.
+            best = max(best, shared / len(wanted))
+        elif may_end and shared:
             ratio, dropped, shared = _best_start(wanted, window, shared)
             best = max(best, ratio)
             for trigram in list(islice(window, dropped)):

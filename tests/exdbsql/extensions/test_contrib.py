@@ -84,3 +84,19 @@ def test_two_nodes_cannot_commit_one_citext_key_in_two_spellings(tmp_path, colum
         with pytest.raises((exdbsql.ConflictError, exdbsql.IntegrityError)):
             two.execute("COMMIT")
         assert two.execute(f"SELECT {column} FROM person WHERE {column} = 'ÄNNE'").fetchall() == [("Änne",)]
+
+
+@pytest.mark.parametrize(
+    ("condition", "ids"),
+    [("h ? 'n'", [1]), ("h @> 'k=>7'", [7]), ("'n=>NULL' <@ h", [1]), ("h ?| '{n,x}'", [1]), ("h ?& '{n,k}'", [1])],
+)
+def test_an_index_serves_hstore_operators(condition, ids):
+    with closing(exdbsql.connect()) as con:
+        con.execute("CREATE EXTENSION hstore")
+        con.execute("CREATE TABLE item AS SELECT id, hstore('k', id::text) AS h FROM generate_series(1, 200) id")
+        con.execute("CREATE INDEX pairs ON item USING gist (h)")
+        con.commit()
+        con.execute("UPDATE item SET h['n'] = NULL WHERE id = 1")
+        query = f"SELECT id FROM item WHERE {condition}"
+        assert "pairs" in str(con.execute(f"EXPLAIN {query}").fetchall())
+        assert [row[0] for row in con.execute(query)] == ids
