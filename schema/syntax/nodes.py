@@ -173,6 +173,19 @@ class IsDistinct(Expression):
 
 
 @dataclass(slots=True, eq=False, repr=False)
+class TwoGroupings(Expression):
+    """An expression with ``<=>`` next to a comparison. The types of the operands decide which binds first.
+
+    Attributes:
+        tight: ``<=>`` binds first, as a distance does.
+        loose: ``<=>`` binds as ``=`` does. Traversals skip this tree, which has the same operands.
+    """
+
+    tight: Expression
+    loose: Expression
+
+
+@dataclass(slots=True, eq=False, repr=False)
 class IsJson(Expression):
     """IS [NOT] JSON. `kind` is ``value``, ``scalar``, ``array`` or ``object``."""
 

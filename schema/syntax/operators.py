@@ -1,7 +1,8 @@
 """Reads an expression by the precedence of its operators (PostgreSQL's manual, section 4.1.6).
 
 Two cases that PostgreSQL rejects have a meaning here. Comparisons can be chained, and ``<`` then binds before ``=``.
-The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the concatenation. So does ``<=>``.
+The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the concatenation.
+``<=>`` has two precedences; see `nodes.TwoGroupings`.
 """
 
 from typing import Final
@@ -12,6 +13,7 @@ from exdbsql.schema.base.tokens import OPERATOR_CHARACTERS
 from exdbsql.schema.syntax import nodes, operands
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import END, PARAMETER, STRING, Reader
+from exdbsql.schema.syntax.tree import same
 
 OR, AND, NOT, IS, EQUALITY, ORDERING, PREDICATE, DISTANCE, MATCH, OTHER = range(1, 11)
 SUM, PRODUCT, POWER, AT, COLLATE, SIGN = range(11, 17)
@@ -48,6 +50,7 @@ NORMAL_FORMS: Final = ("nfc", "nfd", "nfkc", "nfkd")
 @recursive
 def read_expression(reader: Reader, above: int = 0) -> Expression:
     """Read an expression, up to the first operator whose precedence is not higher than `above`."""
+    first, distances, count = reader.at, reader.distances, reader.placeholders.count
     left = _prefixed(reader)
     while (level := _precedence(reader)) > above:
         if level <= AND:
@@ -64,7 +67,13 @@ def read_expression(reader: Reader, above: int = 0) -> Expression:
             left = nodes.Collate(reader.take().start, left, _collation(reader))
         else:
             left = _binary(reader, left, level)
-    return left
+    if reader.distances == distances or above >= EQUALITY:
+        return left
+    reader.move_to(first)
+    reader.distances, reader.placeholders.count = None, count
+    loose = read_expression(reader, above)
+    reader.distances = distances
+    return left if same(left, loose) else nodes.TwoGroupings(left.start, left, loose)
 
 
 def _precedence(reader: Reader) -> int:
@@ -74,6 +83,8 @@ def _precedence(reader: Reader) -> int:
     if level is None:
         if key == PARAMETER:
             return OTHER if reader.tokens[reader.at].value == "?" else 0
+        if key == "<=>" and reader.distances is None:
+            return EQUALITY
         return _SYMBOLS.get(key, OTHER) if OPERATOR_CHARACTERS.issuperset(key) else 0
     following = reader.peek()
     if key == "not":
@@ -135,6 +146,7 @@ def _binary(reader: Reader, left: Expression, level: int) -> Expression:
         return _quantified(reader, start, op, left)
     right = read_expression(reader, level)
     if op == "<=>":
+        reader.distances = None if reader.distances is None else reader.distances + 1
         return nodes.IsDistinct(start, left, right, True, is_symbol=True)
     return nodes.Operator(start, op, left, right)
 

@@ -61,9 +61,10 @@ class Reader:
         at: the index of the next token.
         key: its key.
         only_numbered: whether ``?`` and ``:name`` are no placeholders.
+        distances: how many ``<=>`` the open expressions have; None while their loose grouping is read.
     """
 
-    __slots__ = ("at", "key", "keys", "only_numbered", "placeholders", "text", "tokens")
+    __slots__ = ("at", "distances", "key", "keys", "only_numbered", "placeholders", "text", "tokens")
 
     def __init__(self, text: str, tokens: list[Token] | None = None) -> None:
         tokens = tokenize(text) if tokens is None else tokens
@@ -76,6 +77,7 @@ class Reader:
         self.tokens = tokens + [Token(_SYMBOL, END, end, end)] * _LOOKAHEAD
         self.placeholders = Placeholders()
         self.only_numbered = False
+        self.distances: int | None = 0
         self.at = 0
         self.key = self.keys[0]
 

@@ -11,8 +11,9 @@ N = TypeVar("N", bound=Node)
 
 
 _POSITIONS: Final = ("start", "end", "value_end", "is_parenthesized")
+_SKIPPED: Final = (*_POSITIONS, "loose")
 _CONTENT: Final = {
-    kind: tuple(field.name for field in fields(kind) if field.name not in _POSITIONS)
+    kind: tuple(field.name for field in fields(kind) if field.name not in _SKIPPED)
     for kind in vars(nodes).values()
     if isinstance(kind, type) and issubclass(kind, Node)
 }

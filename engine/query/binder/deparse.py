@@ -34,7 +34,7 @@ _NEVER, _OR, _AND, _NOT, _OPERATOR, _SUM, _PRODUCT, _ATOM = range(8)
 _ARITHMETIC: Final = dict.fromkeys("+-", _SUM) | dict.fromkeys("*/%", _PRODUCT)
 _PARENTHESIZED: Final = (
     *(syntax.Operator, syntax.Quantified, syntax.Logical, syntax.Not, syntax.IsNull, syntax.IsTruth, syntax.IsJson),
-    *(syntax.IsDistinct, syntax.Like, syntax.Between, syntax.InList, syntax.Collate),
+    *(syntax.IsDistinct, syntax.Like, syntax.Between, syntax.InList, syntax.Collate, syntax.TwoGroupings),
 )
 ARGUMENTS_ID: Final = -(2**62)
 """The ID of a table whose columns stand for the arguments of a routine."""
@@ -157,7 +157,10 @@ class _Printer:
             case syntax.IsTruth():
                 word = "UNKNOWN" if node.value is None else str(node.value).upper()
                 return self._compound(f"{self._operand(self.print(node.operand))} IS {'NOT ' * node.negated}{word}")
-            case syntax.IsDistinct(is_symbol=True) if self._type(node) != BOOLEAN:
+            case syntax.TwoGroupings():
+                is_tight = any(self._is_distance(part) for part in walk(node.tight))
+                return self.print(node.tight if is_tight else node.loose)
+            case syntax.IsDistinct() if self._is_distance(node):
                 return self._binary(node.left, "<=>", node.right)
             case syntax.IsDistinct():
                 test = self._binary(node.left, "=", node.right, "IS DISTINCT FROM")
@@ -174,6 +177,11 @@ class _Printer:
             case syntax.Like():
                 return self._like(node)
         raise _unprintable()
+
+    def _is_distance(self, node: syntax.Node) -> bool:
+        if not (isinstance(node, syntax.IsDistinct) and node.is_symbol):
+            return False
+        return extension_operators.overload("<=>", (self._type(node.left), self._type(node.right))) is not None
 
     # casts
 

@@ -15,6 +15,7 @@ from exdbsql.engine.query.binder import (
     casts,
     conditional,
     datetimes,
+    distances,
     field_domains,
     operator_calls,
     quantifiers,
@@ -51,7 +52,7 @@ from exdbsql.engine.query.ir.expressions import (
     null,
 )
 from exdbsql.engine.query.ir.plan import AggregateCall, Plan, output_columns, used_rels
-from exdbsql.engine.query.semantics import extension_operators, operators
+from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics import single_evaluation as once
 from exdbsql.engine.query.semantics.context import COMPARE, StatementContext
 from exdbsql.engine.query.semantics.in_literals import stranger
@@ -216,8 +217,8 @@ class ExpressionBinder:
         if rows.is_row(node.left) or rows.is_row(node.right):
             return rows.distinct_from(self, node)
         left, right = self.bind(node.left), self.bind(node.right)
-        if node.is_symbol and (registered := extension_operators.overload("<=>", (left.type, right.type))):
-            return operators.call_of(self.context, node, registered, (left, right))
+        if node.is_symbol and (found := distances.distance(self.context, node, left, right)):
+            return found
         left, right = operators.comparable(self.context, node, "=", left, right)
         return IsDistinct(BOOLEAN, False, left, right, node.negated)
 
@@ -439,6 +440,7 @@ _METHODS: Final[Methods] = {
     syntax.IsNull: _B.is_null,
     syntax.IsTruth: _B.is_truth,
     syntax.IsDistinct: _B.is_distinct,
+    syntax.TwoGroupings: distances.either_grouping,
     syntax.IsJson: structures.is_json,
     syntax.Like: texts.like,
     syntax.Between: _B.between,

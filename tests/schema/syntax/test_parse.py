@@ -34,7 +34,7 @@ EXPRESSIONS = [
     ("a IN ((SELECT 1))", "a IN (SELECT 1)"),
     ("((SELECT 1) UNION SELECT 2)", "(SELECT 1 UNION SELECT 2)"),
     ("a == b", "a = b"),
-    ("a <=> b || c < d", "(a <=> (b || c)) < d"),
+    ("a <=> b || c", "a <=> (b || c)"),
     ("a NOT NULL", "a IS NOT NULL"),
     ("a NOT REGEXP b", "a !~ b"),
     ("a ~ b || c", "a ~ (b || c)"),
