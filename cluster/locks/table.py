@@ -1,7 +1,8 @@
 """The lock table: granted locks, wait queues and deadlock detection. It has no clock and is not thread-safe.
 
 A resource is a key in a *space*, such as the rows of one table. A request names a set of keys and is granted as a
-whole, so locking many rows costs a few set operations. The key `ALL` stands for every key of its space.
+whole, so locking many rows costs a few set operations. The key `ALL` stands for every key of its space. Keys
+conflict if they are equal, except in the spaces of exclusion constraints (:mod:`.overlap`).
 
 Conflicting requests are granted in arrival order, unless that order would cause a deadlock. Row locks follow
 PostgreSQL, which takes them one by one: a waiting request delays later ones only on its keys before the first busy one.
@@ -15,6 +16,8 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
+from exdbsql.cluster.locks.overlap import OverlappingKeys
+from exdbsql.schema.base.lock_modes import EXCLUSION
 from exdbsql.schema.base.lock_modes import (
     AWAIT_WRITERS,
     CONFLICTS,
@@ -99,7 +102,9 @@ class LockRequest:
     ) -> None:
         self.owner = owner
         self.space = space
-        self.keys = keys if isinstance(keys, set) else set(keys)
+        self.keys: set[Hashable] = (
+            OverlappingKeys(space[2], keys) if space[0] == EXCLUSION else keys if isinstance(keys, set) else set(keys)
+        )
         self.order = keys
         self.mode = mode
         self.waits = waits
@@ -202,7 +207,7 @@ class LockTable:
     def is_free(self, owner: Owner, space: Space, key: Hashable) -> bool:
         """Whether no other owner holds a key in any mode, and nobody waits in its space."""
         for hold, keys in self._held.get(space, {}).items():
-            if hold[0] != owner and (key in keys or ALL in keys):
+            if hold[0] != owner and (not keys.isdisjoint((key,)) or ALL in keys):
                 return False
         return not self._waiting or all(request.space != space for request in self._waiting.values())
 
@@ -226,7 +231,8 @@ class LockTable:
         self._owned.setdefault(owner, {})[space, hold] = None  # first, so that `release` cleans up after an interrupt
         if request.lease_s:
             self._leases[space, hold] = self.now + request.lease_s
-        self._held.setdefault(space, {}).setdefault(hold, set()).update(request.keys)
+        empty = OverlappingKeys(space[2]) if space[0] == EXCLUSION else set()
+        self._held.setdefault(space, {}).setdefault(hold, empty).update(request.keys)
 
     def unlock(self, request: LockRequest) -> None:
         """Release the keys of a request, and withdraw the owner's waiting request."""

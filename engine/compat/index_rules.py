@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.compat.rules import LEVEL_0_RULES, LEVEL_1_RULES
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
@@ -46,7 +47,7 @@ class OldIndexRules:
         """Like `constraints.newest_violation`. The caller holds the commit lock."""
         try:
             for index in store.checked_indexes:
-                if isinstance(index, ComputedIndex):
+                if isinstance(index, ComputedIndex) and not isinstance(index, ExclusionIndex):
                     self._check(index, writes)
                 elif (violation := constraints.index_violation(store, index, writes)) is not None:
                     return violation

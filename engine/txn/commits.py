@@ -133,7 +133,7 @@ def check_commit(
             raise constraints.missing_table_conflict(store.name)
         if store.changed_at > snapshot:
             check_first_committer(store, writes, snapshot)
-        if store.deferrable_keys or (not is_proven and store.changed_at > snapshot):
+        if store.deferrable_keys or (not is_proven and (store.changed_at > snapshot or not has_one_snapshot)):
             violation = constraints.newest_violation(store, writes)
             if violation is not None:
                 raise violation

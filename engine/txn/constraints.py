@@ -1,4 +1,4 @@
-"""PRIMARY KEY and UNIQUE checks, and the errors for violations and conflicts.
+"""PRIMARY KEY, UNIQUE and EXCLUDE checks, and the errors for violations and conflicts.
 
 Three checks preserve constraint integrity (R1) under any interleaving:
 
@@ -10,6 +10,10 @@ Three checks preserve constraint integrity (R1) under any interleaving:
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.engine.txn import exclusions
+from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
@@ -22,6 +26,9 @@ from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
 
 _MANY: Final = 8
 """So many rows are looked at together first."""
+
+_MANY_WRITES: Final = 64
+"""Up to this number of writes to a table, `may_collide` leaves the test to its caller."""
 
 
 def key_text(store: TableStore, key: Key) -> str:
@@ -60,6 +67,18 @@ def unique_violation(store: TableStore, index: Index, value: Any) -> IntegrityEr
     return about(error, "taken", value)
 
 
+def exclusion_violation(index: Index, value: Any, other: Any) -> IntegrityError:
+    """A row with `value` would conflict with a row that has `other`."""
+    error = IntegrityError(
+        f'conflicting key value violates exclusion constraint "{index.name}"',
+        sqlstate=EXCLUSION_VIOLATION,
+        detail=f"Key {index_value_text(index, value)} conflicts with existing key {index_value_text(index, other)}.",
+        table=index.store.name,
+        constraint=index.name,
+    )
+    return about(error, "taken", other)
+
+
 def about(error: IntegrityError, state: str, value: Any) -> IntegrityError:
     """Name the value that violates a constraint, so that a statement can wait for an open change of it."""
     error._subject = (state, value)
@@ -68,15 +87,16 @@ def about(error: IntegrityError, state: str, value: Any) -> IntegrityError:
 
 def was_looked_for(violation: IntegrityError, arbiters: Iterable[tuple[str, tuple[str, ...]]]) -> bool:
     """Whether an ON CONFLICT has looked for the unique value, as `Transaction.arbiters` says."""
-    return violation.sqlstate == UNIQUE_VIOLATION and any(
+    return violation.sqlstate in (UNIQUE_VIOLATION, EXCLUSION_VIOLATION) and any(
         table == violation.table and (not names or violation.constraint in names) for table, names in arbiters
     )
 
 
 def unique_conflict(violation: IntegrityError) -> ConflictError:
-    """A unique value was free when the transaction looked, and another one took it meanwhile."""
+    """A unique or excluded value was free when the transaction looked, and another one took it meanwhile."""
+    value = "a conflicting value" if violation.sqlstate == EXCLUSION_VIOLATION else "the same unique value"
     return ConflictError(
-        f"another transaction added a row with the same unique value to table {violation.table} first",
+        f"another transaction added a row with {value} to table {violation.table} first",
         detail=violation.detail,
         hint="Run the transaction again.",
         table=violation.table,
@@ -177,6 +197,10 @@ def check_index(overlay: Overlay, index: Index, keys: list[Key], snapshot: int) 
     written = [(key, row) for key in keys if (row := overlay.writes.get(key)) is not None]
     values = [index.verify(row) for _, row in written]
     if not index.unique:
+        if isinstance(index, ExclusionIndex):
+            by_key = {key: value for (key, _), value in zip(written, values, strict=True)}
+            if (clash := exclusions.statement_clash(index, overlay, by_key, snapshot)) is not None:
+                raise exclusion_violation(index, *clash)
         return
     if len(keys) == len(overlay.writes):  # no other own rows
         holds = _are_new(index, values) or (len(written) == len(keys) and _are_kept(store, index, keys, values))
@@ -232,6 +256,9 @@ def newest_violation(store: TableStore, writes: Mapping[Key, Row | None]) -> Err
 
 def index_violation(store: TableStore, index: Index, writes: Mapping[Key, Row | None]) -> IntegrityError | None:
     """Like `newest_violation` for one index, but the error of an expression is raised."""
+    if isinstance(index, ExclusionIndex):
+        clash = exclusions.newest_clash(index, writes)
+        return None if clash is None else exclusion_violation(index, *clash)
     if len(writes) >= _MANY and all(writes.values()):
         values = list(map(index.verify, writes.values()))  # type: ignore[arg-type]  # no None among them
         if not index.unique or _are_kept(store, index, writes, values) or _are_new(index, values):
@@ -248,11 +275,26 @@ def index_violation(store: TableStore, index: Index, writes: Mapping[Key, Row | 
     return None
 
 
-def claimed_values(store: TableStore, rows: Iterable[Row]) -> list[tuple[str, Any]]:
-    """The unique values, with the names of their indexes, that `rows` claim."""
+def may_collide(overlay: Overlay, snapshot: int) -> bool:
+    """A quick test of many writes against few commits, without which a long loop would take quadratic time."""
+    store = overlay.store
+    if len(overlay.writes) <= max(_MANY_WRITES, len(store.chains)):
+        return True
+    changed = [key for key in list(store.chains) if store.changed_since(key, snapshot)]
+    rows = [*filter(None, map(store.rows.get, changed))]
+    values = ((index, index.value_of(row)) for index in store.unique_indexes for row in rows)
+    return (
+        not overlay.writes.keys().isdisjoint(changed)
+        or any(not index.is_null(value) and overlay.own_keys(index, value, 1) for index, value in values)
+        or any(overlay.own_conflicts(index, index.value_of(row)) for index in store.exclusions for row in rows)
+    )
+
+
+def claimed_values(store: TableStore, rows: Collection[Row]) -> list[tuple[str, Any]]:
+    """The unique and excluding values, with the names of their indexes, that `rows` claim."""
     return [
         (index.name, value)
-        for index in store.unique_indexes
+        for index in (*store.unique_indexes, *store.exclusions)
         for value in map(index.value_of, rows)
         if not index.is_null(value)
     ]
@@ -266,6 +308,10 @@ def check_reservations(store: TableStore, writes: Mapping[Key, Row | None], hold
     for key in writes:
         if reserved.key_taken(key, holder):
             raise pending_conflict(store, key_text(store, key))
-    for name, value in claimed_values(store, [row for row in writes.values() if row is not None]):
-        if reserved.value_taken(name, value, holder):
+    rows = [row for row in writes.values() if row is not None]
+    for name, value in claimed_values(store, rows):
+        if store.indexes[name].unique and reserved.value_taken(name, value, holder):
             raise pending_conflict(store, index_value_text(store.indexes[name], value))
+    for index in store.exclusions:
+        if (value := exclusions.reserved_conflict(index, map(index.value_of, rows), holder)) is not OUTSIDE:
+            raise pending_conflict(store, index_value_text(index, value))

@@ -1,7 +1,7 @@
 """The SET CONSTRAINTS state of a transaction.
 
-Foreign key, UNIQUE and PRIMARY KEY constraints and constraint triggers may be deferrable. Deferred checks run at
-commit, so committed data never violates a constraint.
+Foreign key, UNIQUE, PRIMARY KEY and EXCLUDE constraints and constraint triggers may be deferrable. Deferred checks run
+at commit, so committed data never violates a constraint.
 """
 
 from collections.abc import Mapping, Sequence
@@ -66,6 +66,7 @@ def named_constraints(
     stores = definitions.tables.values()
     references = [one for found in definitions.links.outgoing.values() for one in found]
     keys = [(store, key) for store in stores for key in store.definition.unique_keys]
+    keys += [(store, index.key) for store in stores for index in store.exclusions]
     if names is None:
         return references, [(store, key) for store, key in keys if key.deferrable]
     for name in names:

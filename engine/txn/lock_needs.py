@@ -8,14 +8,18 @@ the snapshot has changed what they protect. The statement is then undone and run
 | An update that keeps all unique columns | UPDATED on the row |
 | An insert, a deletion or another update | REPLACED on the row |
 | A new unique value | EXCLUSIVE on the value |
+| A new value under an exclusion constraint | EXCLUSIVE on the value, and so on all that conflict with it |
 | A new reference | KEY_SHARE on the referenced row |
-| A unique value that a row has already | PROBE on that row |
+| A unique value that a row has already, or a value that a row excludes | PROBE on that row |
 | A row that still references a removed value | KEY_SHARE on that row |
 """
 
-from collections.abc import Collection, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.schema.base.lock_modes import EXCLUSION
+from exdbsql.engine.mvcc.index import OUTSIDE
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
@@ -35,6 +39,8 @@ Need = tuple[tuple[Space, Key], int]
 
 Needs = dict[tuple[Space, int], dict[Key, None]]
 """Keys in order, by space and mode."""
+
+_GROUPS: Final = "exclusion groups"
 
 
 class Rerun(BaseException):
@@ -57,6 +63,28 @@ def rows_of(store: TableStore) -> Space:
 def unique_values_of(store: TableStore) -> Space:
     """The lock space of a table's unique values. A key is an index name and a value."""
     return ("unique", store.definition.id)
+
+
+def excluded_values_of(index: ExclusionIndex) -> Space:
+    """The lock space of an exclusion constraint. Its name changes with the types of its keys, which are compared."""
+    store, parts = index.store, tuple(part.expression or part.name for part in index.definition)
+    return (EXCLUSION, store.definition.id, index.exclusion.operators, index.name, store.shape, parts)
+
+
+def exclusion_needs(index: ExclusionIndex) -> Callable[[Any], tuple[Need, ...]]:
+    """A function that gives the locks of a new value, for a short form.
+
+    Thin locks conflict only if their keys are equal. A thin lock on the value's group therefore comes first, and makes
+    the lock table decide between two writers of one group.
+    """
+    space, place_of = excluded_values_of(index), index.comparison.place
+    groups = (_GROUPS, *space[1:])
+
+    def needs(value: Any) -> tuple[Need, ...]:
+        place = None if value is OUTSIDE else place_of(value)
+        return () if place is None else (((groups, place[0]), PROBE), ((space, value), EXCLUSIVE))
+
+    return needs
 
 
 def key_columns(store: TableStore) -> list[int]:
@@ -119,7 +147,8 @@ class LockNeeds:
     def add_short(self, needs: Iterable[Need]) -> None:
         """Add the locks of a short form."""
         for (space, key), mode in needs:
-            self.keys.setdefault((space, mode), {})[key] = None
+            if space[0] != _GROUPS:
+                self.keys.setdefault((space, mode), {})[key] = None
 
     def add_writes(self, store: TableStore, keys: Collection[Key]) -> None:
         """Add the locks of written rows, and of their unique values and immediate references."""
@@ -138,6 +167,9 @@ class LockNeeds:
                 self.add(store, written, mode)
         if store.unique_indexes and self._transaction.is_shared(store):
             self._add_unique_values(store, changes)
+        for index in store.exclusions:
+            is_deferred = self._transaction.deferral.is_deferred(index.key)
+            self._add_excluded_values(index, changes, self.deferred if is_deferred else self.keys)
         self._add_references(store, changes, deferred=False)
 
     def add_deferred(self, store: TableStore, keys: Collection[Key]) -> None:
@@ -148,6 +180,10 @@ class LockNeeds:
             values = self.deferred.get(group := (unique_values_of(store), EXCLUSIVE), {})
             self.keys.setdefault(group, {}).update(values)
             others = [key for name, value in values for key in store.indexes[name].keys(value) if key not in keys]
+            for index in store.exclusions:
+                if self._transaction.deferral.is_deferred(index.key):
+                    new = self._add_excluded_values(index, changes, self.keys)
+                    others += [key for value in new for _, key in index.conflicting(value) if key not in keys]
             if others:
                 self.add(store, others, PROBE)
         self._add_references(store, changes, deferred=True)
@@ -169,6 +205,16 @@ class LockNeeds:
             )
             if new := {(index.name, value): None for value in values if not index.is_null(value)}:
                 needs.setdefault((unique_values_of(store), EXCLUSIVE), {}).update(new)
+
+    def _add_excluded_values(
+        self, index: ExclusionIndex, changes: list[tuple[Key, Row | None, Row | None]], needs: Needs
+    ) -> Collection[Any]:
+        read = index.value_of
+        values = (read(row) for _, old, row in changes if row is not None and (old is None or read(old) != read(row)))
+        new = {value: None for value in values if not index.is_null(value)}
+        if new and self._transaction.is_shared(index.store):
+            needs.setdefault((excluded_values_of(index), EXCLUSIVE), {}).update(new)
+        return new
 
     def _add_references(
         self, store: TableStore, changes: list[tuple[Key, Row | None, Row | None]], *, deferred: bool
@@ -224,14 +270,15 @@ class LockNeeds:
         """The error for a change since the snapshot that the locks would have prevented, or None."""
         transaction = self._transaction
         database, snapshot = transaction._database, transaction.snapshot if since is None else since
-        for ((kind, table_id), mode), keys in self.keys.items():
-            store = database.tables_by_id.get(table_id)
+        for (space, mode), keys in self.keys.items():
+            store = database.tables_by_id.get(space[1])
             if store is not None and store.changed_at > snapshot:
-                found = (
-                    _taken_value(store, keys, snapshot)
-                    if kind == "unique"
-                    else changed_row(store, keys, mode, snapshot)
-                )
+                if space[0] == "row":
+                    found = changed_row(store, keys, mode, snapshot)
+                elif space[0] == "unique":
+                    found = _taken_value(store, keys, snapshot)
+                else:
+                    found = _excluded_value(store, space, keys, snapshot)
                 if found is not None:
                     return found
         if self._missing is not None:
@@ -260,8 +307,18 @@ def changed_row(
                 return constraints.unique_violation(store, store.primary, key)
             if old is None or row is None or not mode & (KEY_SHARE | PROBE):
                 return constraints.write_conflict(store, key, None)
-            if any(index.value_of(old) != index.value_of(row) for index in store.unique_indexes):
+            indexes = (*store.unique_indexes, *store.exclusions) if mode == PROBE else store.unique_indexes
+            if any(index.value_of(old) != index.value_of(row) for index in indexes):
                 return constraints.write_conflict(store, key, None)
+    return None
+
+
+def _excluded_value(store: TableStore, space: Space, values: Iterable[Any], snapshot: int) -> IntegrityError | None:
+    for index in store.exclusions:
+        for value in values if excluded_values_of(index) == space else ():
+            for other, key in index.conflicting(value):
+                if store.changed_since(key, snapshot):
+                    return constraints.exclusion_violation(index, value, other)
     return None
 
 

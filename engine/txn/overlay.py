@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping
 from itertools import filterfalse, islice
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, keys_of_bucket
 from exdbsql.engine.mvcc.index import ALL_GROUPS, OUTSIDE, Index
 from exdbsql.engine.mvcc.sorted_set import Bound, within
@@ -133,6 +134,13 @@ class Overlay:
             return [key for key, row in self.writes.items() if row is not None and index.value_of(row) == value][:limit]
         bucket = self._entries(index, False).buckets.get(value)
         return list(islice(bucket, limit)) if type(bucket) is dict else keys_of_bucket(bucket)
+
+    def own_conflicts(self, index: ExclusionIndex, value: Any) -> list[tuple[Any, Key]]:
+        """Return the (value, key) pairs of own rows that conflict with a value."""
+        if len(self.writes) > _SMALL:
+            return [] if value is OUTSIDE else list(self._entries(index, False).conflicting(value))
+        own = ((index.value_of(row), key) for key, row in self.writes.items() if row is not None)
+        return [pair for pair in own if index.conflict(value, pair[0])]
 
     def batch(self, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> Buckets:
         """Return at least the first `size` entries of own rows from `near` towards `far`, with their keys."""

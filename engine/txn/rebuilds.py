@@ -13,6 +13,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION
+from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.builds.build import FixedRows
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.builds.table_build import Conversion
@@ -65,6 +68,9 @@ def build_index(
 
 
 def _empty_index(store: TableStore, definition: IndexDef, dictionary: Dictionary) -> Index:
+    if definition.exclusion is not None:
+        compile = partial(compiler().index_function, store.definition, definition, dictionary)
+        return ExclusionIndex(store, definition, compile)
     return make_inverted_index(store, definition, dictionary) or make_index(store, definition, dictionary)
 
 
@@ -191,6 +197,15 @@ def duplicate_key(store: TableStore, key: Key) -> IntegrityError:
 
 
 def _duplicate(index: Index, value: Any) -> IntegrityError:
+    """The error of a build. For an exclusion constraint, `value` is a pair of conflicting values."""
+    if isinstance(index, ExclusionIndex):
+        return IntegrityError(
+            f'could not create exclusion constraint "{index.name}"',
+            sqlstate=EXCLUSION_VIOLATION,
+            detail=f"Key {index_value_text(index, value[0])} conflicts with key {index_value_text(index, value[1])}.",
+            table=index.store.name,
+            constraint=index.name,
+        )
     return IntegrityError(
         f'could not create unique index "{index.name}"',
         sqlstate=UNIQUE_VIOLATION,

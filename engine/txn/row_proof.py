@@ -8,6 +8,9 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.engine.txn.exclusions import seen_conflict
+from exdbsql.engine.txn.lock_needs import exclusion_needs
 from exdbsql.engine.mvcc.generated_code import indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
@@ -60,7 +63,7 @@ class RowProof:
         for reference in self.links.incoming.get(self.store, ()):
             lines += if_changed(reference.parent_positions, [self.give_up])
         for index in self.store.checked_indexes:
-            test = self._is_unique(index)
+            test = self._is_unique(index, old)
             lines += test if index.is_computed else if_changed(index.positions, test)
         for reference in self.links.outgoing.get(self.store, ()):
             lines += if_changed(reference.child_positions, self._has_parent(reference))
@@ -127,7 +130,19 @@ class RowProof:
             value, present = _columns(index.positions), " and ".join(_present(index.positions))
         return [f"value = {value}", f"if {present}:", *indented(lines)]
 
-    def _is_unique(self, index: Index) -> list[str]:
+    def _is_not_excluded(self, index: ExclusionIndex, old: str | None) -> list[str]:
+        name, table = self.bind("index", index), self.bind("table", self.store)
+        view = f"own.get({table}), value, key, txn.snapshot" if self.in_transaction else f"None, value, key, {table}.changed_at"
+        lines = self.unless(f"{self.bind('seen_conflict', seen_conflict)}({name}, {view}) is not None")
+        if self.locks:
+            lines.append(f"needs += {self.bind('exclusion_needs', exclusion_needs(index))}(value)")
+        if old is not None:
+            lines = [f"if value != {name}.value_of({old}):", *indented(lines)]
+        return [f"value = {name}.verify(row)", *lines]
+
+    def _is_unique(self, index: Index, old: str | None = None) -> list[str]:
+        if isinstance(index, ExclusionIndex):
+            return self._is_not_excluded(index, old)
         if not index.unique:  # its expression may fail
             return [f"{self.bind('verify', index.verify)}(row)"]
         name, table = self.bind("index", index), self.bind("table", self.store)

@@ -1,4 +1,4 @@
-"""Generates the unique and foreign key checks of a table, once per definition.
+"""Generates the unique, exclusion and foreign key checks of a table, once per definition.
 
 Each function tries to prove that changed rows preserve all constraints, and examines only the columns that changed.
 A failed proof is not a violation. It selects the complete checks in :mod:`.constraints`, :mod:`.foreign_key_actions`
@@ -8,6 +8,8 @@ and :mod:`.foreign_key_checks`, which allow transient duplicates, run referentia
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.engine.txn.exclusions import newest_clash, seen_conflict
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
@@ -176,6 +178,10 @@ class _Generator:
             lines += self._if_orphan(reference, f"{parent}.rebuilt_at > txn.snapshot or {missing}", _UNPROVEN)
         for index in self.indexes:
             name = self._bind(index)
+            if isinstance(index, ExclusionIndex):
+                found = f"{self._bind(seen_conflict)}({name}, overlay, {name}.verify(row), key, txn.snapshot)"
+                lines += [f"if {found} is not None:", _UNPROVEN]
+                continue
             own = f"len(writes) > 1 and len(overlay.own_keys({name}, value)) > 1"
             lines += self._if_taken(index, f"value in {name}.gone or ({own})", _UNPROVEN)
         return [_BUFFER, *indented(lines)]
@@ -187,6 +193,9 @@ class _Generator:
         start = [f"rows = {self._bind(self.store)}.rows"]
         body = ["old = rows.get(key)", *self._if_referenced_value_goes(fail), "if row is None:", "    continue"]
         for number, index in enumerate(self.indexes):
+            if isinstance(index, ExclusionIndex):
+                start += [f"if {self._bind(newest_clash)}({self._bind(index)}, writes) is not None:", fail]
+                continue
             start.append(f"claimed{number} = {{}}")
             body += self._if_taken(index, f"claimed{number}.setdefault(value, key) is not key", fail)
         for reference in self.outgoing:

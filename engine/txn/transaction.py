@@ -53,9 +53,6 @@ if TYPE_CHECKING:
 _FEW: Final = 8
 """Up to this number of rows, separate checks are faster than the check of a batch."""
 
-_MANY: Final = 64
-"""Up to this number of writes to a table, `refresh` tests each one for a conflict."""
-
 
 class Savepoint(NamedTuple):
     """The undo log length, deferred constraints and catalogs that a rollback restores."""
@@ -730,7 +727,7 @@ class Transaction(Reads):
                 store = overlay.store
                 if store.dropped or store.renamed_at > self.snapshot:
                     raise constraints.missing_table_conflict(store.name)
-                if store.changed_at > self.snapshot and self._may_collide(overlay):
+                if store.changed_at > self.snapshot and (self.catalog or constraints.may_collide(overlay, self.snapshot)):
                     for key in overlay.writes:
                         if store.changed_since(key, self.snapshot):
                             raise constraints.write_conflict(store, key, None)
@@ -738,18 +735,6 @@ class Transaction(Reads):
                     if isinstance(broken, IntegrityError) and broken.constraint not in self.deferral.deferred_of(store):
                         raise constraints.unique_conflict(broken)
             self._move_snapshot()
-
-    def _may_collide(self, overlay: Overlay) -> bool:
-        """A quick test of many writes against few commits, without which a long loop would take quadratic time."""
-        store = overlay.store
-        if self.catalog is not None or len(overlay.writes) <= max(_MANY, len(store.chains)):
-            return True
-        changed = [key for key in list(store.chains) if store.changed_since(key, self.snapshot)]
-        rows = [*filter(None, map(store.rows.get, changed))]
-        values = ((index, index.value_of(row)) for index in store.unique_indexes for row in rows)
-        return not overlay.writes.keys().isdisjoint(changed) or any(
-            not index.is_null(value) and overlay.own_keys(index, value, 1) for index, value in values
-        )
 
     def _move_snapshot(self) -> None:
         holders = self._database.snapshots.holders

@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from exdbsql.cluster.locks.table import ALL, LockInfo, Space
+from exdbsql.cluster.locks.table import ALL, LockInfo, LockRequest, Space
 from exdbsql.engine.query.catalog.oids import class_oid, database_oid
 from exdbsql.engine.query.functions.coordination_functions import LOCK_COLUMNS
 from exdbsql.schema.base import lock_modes as modes
@@ -14,7 +14,9 @@ _ROW_MODES: Final = {modes.KEY_SHARE: "AccessShareLock", modes.SHARED: "ShareLoc
 
 def lock_type(space: Space) -> str:
     """PostgreSQL's name for the kind of a lock."""
-    return "tuple" if space[0] in ("row", "unique") else "object" if space == modes.CATALOG else str(space[0])
+    if space[0] in ("row", "unique", modes.EXCLUSION):
+        return "tuple"
+    return "object" if space == modes.CATALOG else str(space[0])
 
 
 def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
@@ -81,7 +83,12 @@ def blocking_pids(database: SessionOwner, pid: int) -> list[int]:
             (lock.granted or not is_behind)
             and lock.space == request.space
             and lock.mode & modes.CONFLICTS[request.mode]
-            and (lock.key is ALL or lock.key in request.keys or ALL in request.keys)
+            and (lock.key is ALL or ALL in request.keys or _has_key(request, lock))
         ):
             owners.add(lock.owner)
     return sorted(session.activity.pid for session in sessions if session.coordination.owner in owners)
+
+
+def _has_key(request: LockRequest, lock: LockInfo) -> bool:
+    """Whether a request has the key of a lock, or one that conflicts with it. The request is not changed."""
+    return not LockRequest(lock.owner, lock.space, (lock.key,), lock.mode).keys.isdisjoint(tuple(request.keys))

@@ -22,6 +22,8 @@ from math import inf
 from time import monotonic
 from typing import Any, Final
 
+from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION
+from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, LockRequest, is_guarded
 from exdbsql.cluster.threads import fibers
 from exdbsql.commands.setting_definitions import milliseconds
@@ -337,14 +339,14 @@ class SessionLocks(LockOwner):
 
     def _take_few(self, wanted: list[Wanted]) -> bool:
         """Try thin locks. They are not worth it for a single statement, but a routine runs many."""
-        if not self.manager.is_standalone or any(len(keys) > FEW_KEYS for _, keys, _, _ in wanted):
+        if not self.manager.is_standalone or not _may_be_thin(wanted):
             return False
         self.active = True
         return self.take([((space, key), mode) for space, keys, mode, _ in wanted for key in keys])
 
     def _unlock_rows(self, position: int, kept: Needs) -> None:
         def choose(request: LockRequest) -> set[Hashable]:
-            if request.space[0] not in ("row", "unique") or ALL in request.keys:
+            if request.space[0] not in ("row", "unique", modes.EXCLUSION) or ALL in request.keys:
                 return set()
             return request.keys.difference(kept.get((request.space, request.mode), ()))
 
@@ -365,11 +367,7 @@ class SessionLocks(LockOwner):
 
     def _after_wait(self, transaction: Transaction, failure: Error | None, stale: Error) -> Error:
         """The error of a statement that cannot run again. A duplicate key is a conflict if it may have been read."""
-        if (
-            isinstance(stale, IntegrityError)
-            and stale.sqlstate == UNIQUE_VIOLATION
-            and (transaction.isolation == SERIALIZABLE or constraints.was_looked_for(stale, transaction.arbiters))
-        ):
+        if isinstance(stale, IntegrityError) and _may_have_read(transaction, stale):
             stale = constraints.unique_conflict(stale)
         if isinstance(stale, ConflictError):
             self.lost(transaction, stale)
@@ -475,6 +473,7 @@ class SessionLocks(LockOwner):
         if (
             locks_all
             and _size(needs) <= FEW_KEYS
+            and _may_be_thin(wanted)
             and self.take([((s, key), m) for s, keys, m, _ in wanted for key in keys])
         ):
             return
@@ -567,6 +566,20 @@ class SessionLocks(LockOwner):
 @lru_cache(1024)
 def _use_of_sequence(sequence_id: int) -> modes.TableLocks:
     return frozenset([(sequence_id, modes.ROW_EXCLUSIVE_LOCK)])
+
+
+def _may_be_thin(wanted: list[Wanted]) -> bool:
+    return all(len(keys) <= FEW_KEYS and space[0] != modes.EXCLUSION for space, keys, _, _ in wanted)
+
+
+def _may_have_read(transaction: Transaction, violation: IntegrityError) -> bool:
+    """Whether the transaction may have seen that the row which has since caused a violation did not exist."""
+    if constraints.was_looked_for(violation, transaction.arbiters):
+        return True
+    if violation.sqlstate == EXCLUSION_VIOLATION and isinstance(transaction, SerializableTransaction):
+        reads = (one for store, one in transaction.reads.items() if store.name == violation.table)
+        return any(one.whole or one.number > len(one.keys) for one in reads)
+    return violation.sqlstate == UNIQUE_VIOLATION and transaction.isolation == SERIALIZABLE
 
 
 def _size(needs: LockNeeds) -> int:

@@ -11,6 +11,10 @@ ADVISORY: Final = "advisory"
 CATALOG: Final = ("catalog",)
 """The lock space whose keys are the names of new relations and of types, and 0 for the right to commit DDL."""
 
+EXCLUSION: Final = "exclusion"
+"""With a table id, operators and what identifies the constraint, the lock space of the values of an exclusion
+constraint. Two of its keys conflict if they satisfy the operators."""
+
 TableLocks = frozenset[tuple[int, int]]
 """Pairs of a table id and a mode."""
 

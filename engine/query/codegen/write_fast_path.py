@@ -63,7 +63,7 @@ def compile_write(
     table = change.row.table
     if table.kind is not REPLICATED or not all(key.is_valid for key in table.foreign_keys):
         return None
-    if steps & LOCKS and any(key.deferrable for key in table.uniques):
+    if steps & LOCKS and catalog.table(table.name).deferrable_keys:
         return None
     if steps == LOGS and any(isinstance(part, Call) and part.template == "random_uuid(txn)" for part in walk(change)):
         return None  # only the general form repeats these values in a replay
@@ -112,6 +112,8 @@ class _Compiler(ChangeCompiler):
         if lines:
             writes, count, buffering = "{key: row}", "1", self._buffering()
             result = self._row_result(change, "old" if isinstance(change, Delete) else "row")
+        elif self.store.exclusions and not isinstance(change, Delete):
+            raise NotShort  # the rows would have to be compared with each other
         else:
             lines = self._insertions(change) if isinstance(change, Insert) else self._changes(change)
             lines = ["writes = {}", *lines, "if not writes:", f"    {self.unchanged}"]

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
+from exdbsql.engine.txn.exclusions import seen_conflict
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
@@ -60,7 +61,7 @@ def find_conflict(
     txn: Transaction, store: TableStore, arbiters: tuple[str, ...], row: tuple[Any, ...]
 ) -> tuple[Any, tuple[Any, ...]] | None:
     """The (key, row) that the transaction sees and `row` conflicts with on one of the keys (none given: on any)."""
-    if store.unique_indexes and (store.name, arbiters) not in txn.arbiters:
+    if (store.unique_indexes or store.exclusions) and (store.name, arbiters) not in txn.arbiters:
         txn.arbiters |= {(store.name, arbiters)}  # a concurrent insert of the value is then a retryable conflict
     primary = store.definition.primary_key
     if primary is not None and (not arbiters or primary.name in arbiters):
@@ -77,6 +78,11 @@ def find_conflict(
             continue
         for item in txn.seek_items(index, value):
             return item
+    for index in store.exclusions:
+        if not arbiters or index.name in arbiters:
+            other = seen_conflict(index, txn.by_table.get(store), index.verify(row), None, txn.snapshot)
+            if other is not None and (found := txn.get(store, other[1])) is not None:
+                return other[1], found
     return None
 
 

@@ -1,0 +1,132 @@
+"""The index of an EXCLUDE constraint: an ordered index whose entries also find the values that conflict with a value.
+
+A search holds a mutex and sees the newest values. Their rows are found through the buckets, as in any index.
+"""
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, Any
+
+from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
+from exdbsql.engine.mvcc.disposal import LARGE
+from exdbsql.engine.mvcc.entries import ColumnEntries, keys_of_bucket
+from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
+from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.values.spans import Comparison, ConflictSet, Span
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.table import TableStore
+
+
+class SearchedEntries:
+    """Precedes a class of entries among the bases, and keeps their distinct values in a `ConflictSet`."""
+
+    buckets: Mapping[Any, Any]
+
+    def __init__(self, comparison: Comparison, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._values = ConflictSet(comparison)
+        self._mutex = new_lock()
+
+    def conflicting(self, value: Any) -> list[tuple[Any, Key]]:
+        """Return the (value, key) pairs that conflict with a value."""
+        with self._mutex:
+            found = self._values.conflicting(value)
+        return [(other, key) for other in found for key in keys_of_bucket(self.buckets.get(other))] if found else []
+
+    def first_clash(self, pairs: Iterable[tuple[Any, Key]]) -> tuple[Any, Any] | None:
+        """Return the value of one of these entries and that of another entry which conflicts with it, or None."""
+        clashes = ((value, other) for value, key in pairs for other, found in self.conflicting(value) if found != key)
+        return next(clashes, None)
+
+    def overlapping(self, group: Any, span: Span) -> list[Any]:
+        """See `ConflictSet.overlapping`."""
+        with self._mutex:
+            return self._values.overlapping(group, span)
+
+    def containers(self) -> list[Any]:
+        """Return the large containers."""
+        found: list[Any] = self._ordinary().containers()
+        return found + self._values.containers() if len(self.buckets) >= LARGE else found
+
+    def add(self, value: Any, key: Key) -> None:
+        """Add a key that has no entry."""
+        count = len(self.buckets)
+        self._ordinary().add(value, key)
+        if len(self.buckets) > count:
+            with self._mutex:
+                self._values.add(value)
+
+    def remove(self, value: Any, key: Key) -> None:
+        """Remove an entry if it exists."""
+        self._ordinary().remove(value, key)
+        self._forget((value,))
+
+    def add_many(self, pairs: Iterable[tuple[Any, Key]]) -> None:
+        """Like `add`, for (value, key) pairs."""
+        given = list(pairs)
+        new = [value for value in dict(given) if value not in self.buckets]
+        self._ordinary().add_many(given)
+        for value in new:
+            with self._mutex:
+                self._values.add(value)
+
+    def remove_many(self, pairs: Iterable[tuple[Any, Key]]) -> None:
+        """Like `remove`, for (value, key) pairs."""
+        given = list(pairs)
+        self._ordinary().remove_many(given)
+        self._forget(dict(given))
+
+    def _forget(self, values: Iterable[Any]) -> None:
+        for value in values:
+            if value not in self.buckets:
+                with self._mutex:
+                    self._values.discard(value)
+
+    def _ordinary(self) -> Any:
+        return super()
+
+
+class _ColumnEntries(SearchedEntries, ColumnEntries):  # type: ignore[misc]  # `buckets` is only declared twice
+    pass
+
+
+class _GroupedEntries(SearchedEntries, GroupedEntries):  # type: ignore[misc]  # as above
+    pass
+
+
+class ExclusionIndex(ComputedIndex):
+    """The index of an EXCLUDE constraint.
+
+    Attributes:
+        exclusion: the operators and the timing.
+        key: the name and the timing, as SET CONSTRAINTS knows those of a unique key.
+        comparison: applies the operators to index values.
+    """
+
+    __slots__ = ("comparison", "exclusion", "key")
+
+    def __init__(self, store: "TableStore", definition: IndexDef, compile: Callable[[], IndexFunction]) -> None:
+        assert definition.exclusion is not None
+        self.exclusion = definition.exclusion
+        self.key = definition.as_key()
+        self.comparison = Comparison(definition.exclusion.operators)
+        super().__init__(store, definition, compile)
+
+    def new_entries(self, *, is_ordered: bool) -> ColumnEntries | GroupedEntries:
+        """Return an empty container for entries of this index."""
+        if self.width == 1:
+            return _ColumnEntries(self.comparison, is_ordered)
+        return _GroupedEntries(self.comparison, self.order, self.split, is_ordered)
+
+    def conflicting(self, value: Any) -> list[tuple[Any, Key]]:
+        """Return the (value, key) pairs of the newest rows that conflict with a value."""
+        entries = self.entries
+        assert isinstance(entries, SearchedEntries)
+        return [] if value is OUTSIDE else entries.conflicting(value)
+
+    def conflict(self, left: Any, right: Any) -> bool:
+        """Whether rows with these values exclude each other."""
+        return left is not OUTSIDE and right is not OUTSIDE and self.comparison.conflict(left, right)

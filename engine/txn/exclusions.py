@@ -1,0 +1,105 @@
+"""Searches for the rows that violate an EXCLUDE constraint. :mod:`.constraints` calls them at each check of R1.
+
+A statement finds committed rows through the newest index entries. It therefore misses a row of its snapshot that has
+since been deleted or moved. That is harmless, because the commit is checked against the newest rows of a changed table.
+"""
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.overlay import Overlay
+from exdbsql.schema.values.spans import ConflictSet
+
+Clash = tuple[Any, Any]
+"""The index value of a written row, and that of another row which conflicts with it."""
+
+_MANY: Final = 8
+"""The rows of a larger statement are compared with each other first."""
+
+
+def seen_conflict(
+    index: ExclusionIndex, overlay: Overlay | None, value: Any, key: Key | None, snapshot: int
+) -> tuple[Any, Key] | None:
+    """Return the value and key of a visible row, other than that of `key`, which conflicts with `value`."""
+    if overlay is None:
+        return _committed_conflict(index, {}, value, key, snapshot)
+    for found in overlay.own_conflicts(index, value):
+        if found[1] != key:
+            return found
+    return _committed_conflict(index, overlay.writes, value, key, snapshot)
+
+
+def _committed_conflict(
+    index: ExclusionIndex, writes: Mapping[Key, Row | None], value: Any, key: Key | None, snapshot: int
+) -> tuple[Any, Key] | None:
+    store = index.store
+    for other_value, other in index.conflicting(value):
+        if other == key or other in writes:
+            continue
+        if not store.changed_since(other, snapshot):
+            return other_value, other
+        row = store.row_at(other, store.rows.get(other), snapshot)
+        if row is not None and index.conflict(value, former := index.value_of(row)):
+            return former, other
+    return None
+
+
+def statement_clash(
+    index: ExclusionIndex, overlay: Overlay, written: Mapping[Key, Any], snapshot: int
+) -> Clash | None:
+    """Compare the values that a statement has written, by key, with all rows that the transaction sees."""
+    is_alone = len(written) == len(overlay.writes)
+    if (is_alone or len(written) > _MANY) and (clash := mutual_clash(index, written.values())) is not None:
+        return clash
+    for key, value in written.items():
+        if is_alone:
+            found = _committed_conflict(index, overlay.writes, value, key, snapshot)
+        else:
+            found = seen_conflict(index, overlay, value, key, snapshot)
+        if found is not None:
+            return value, found[0]
+    return None
+
+
+def newest_clash(index: ExclusionIndex, writes: Mapping[Key, Row | None]) -> Clash | None:
+    """Compare written rows with each other and with the newest rows. The caller holds the commit lock."""
+    rows, values, kept = index.store.rows, [], set()
+    for key, row in writes.items():
+        if row is not None:
+            value, old = index.verify(row), rows.get(key)
+            if old is not None and index.value_of(old) == value:
+                kept.add(key)
+            else:
+                values.append(value)
+    for value in values:
+        for other_value, other in index.conflicting(value):
+            if other not in writes or other in kept:
+                return value, other_value
+    return mutual_clash(index, values) if len(values) > 1 else None
+
+
+def mutual_clash(index: ExclusionIndex, values: Iterable[Any]) -> Clash | None:
+    """Compare the values of different rows with each other."""
+    earlier, distinct = ConflictSet(index.comparison), set()
+    for value in values:
+        if value in distinct:
+            if index.conflict(value, value):
+                return value, value
+        elif value is not OUTSIDE:
+            distinct.add(value)
+            if found := earlier.add_if_free(value):
+                return value, found[0]
+    return None
+
+
+def reserved_conflict(index: ExclusionIndex, values: Iterable[Any], holder: object) -> Any:
+    """Return a value that another prepared commit has reserved and that conflicts with one of `values`, or OUTSIDE."""
+    reserved = ConflictSet(index.comparison)
+    for (name, value), other in index.store.reserved.values.items():
+        if name == index.name and other is not holder:
+            reserved.add(value)
+    found = (other for value in values if value is not OUTSIDE for other in reserved.conflicting(value))
+    return next(found, OUTSIDE)
