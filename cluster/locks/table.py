@@ -17,10 +17,10 @@ from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.locks.overlap import OverlappingKeys
-from exdbsql.schema.base.lock_modes import EXCLUSION
 from exdbsql.schema.base.lock_modes import (
     AWAIT_WRITERS,
     CONFLICTS,
+    EXCLUSION,
     EXPLICIT,
     GUARDING,
     IMPLICIT,

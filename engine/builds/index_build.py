@@ -6,6 +6,7 @@ from typing import Any
 from exdbsql.engine.builds.build import Build, Delta, Source
 from exdbsql.engine.builds.slices import sort_in_steps, time_slices, untracked_list
 from exdbsql.engine.mvcc.disposal import Disposal
+from exdbsql.engine.mvcc.exclusion_index import SearchedEntries
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.index import OUTSIDE, Gone, Index
 from exdbsql.engine.mvcc.keys import sorted_values
@@ -22,7 +23,8 @@ class IndexBuild(Build):
     Args:
         source: the rows.
         index: supplies the values and their order. It is not changed.
-        duplicate: returns the error for a value that several rows have in a unique index. None accepts them.
+        duplicate: returns the error for a value that several rows have in a unique index, or for a pair of values
+            that an EXCLUDE constraint forbids. None accepts them.
         may_fail: whether an expression that fails for a row is an error. Otherwise the row stays outside.
     """
 
@@ -80,6 +82,8 @@ class IndexBuild(Build):
         entries.add_many(pairs)
         if self._index.unique and len(entries.buckets) - before < len(pairs):
             self._refuse_duplicates(pairs)
+        if isinstance(entries, SearchedEntries) and self._duplicate and (clash := entries.first_clash(pairs)):
+            raise self._duplicate(clash)
 
     def _refuse_duplicates(self, pairs: Iterable[tuple[Any, Key]]) -> None:
         for value, _ in pairs:

@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.compat.rules import LEVEL_0_RULES, LEVEL_1_RULES
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.index import OUTSIDE
 from exdbsql.engine.mvcc.keys import same

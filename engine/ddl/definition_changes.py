@@ -1,6 +1,6 @@
 """Classifies table changes: whether they need a rebuild, and whether all nodes would reach the same outcome."""
 
-from collections.abc import Iterable
+from collections.abc import Collection
 from dataclasses import replace
 
 from exdbsql.engine.txn.rebuilds import unique_definitions
@@ -98,7 +98,7 @@ def checked_indexes(dictionary: Dictionary, table: Table) -> set[IndexDef]:
 
 
 def refuse_by_rows(
-    before: Table, after: Table, indexes_before: Iterable[IndexDef], indexes_after: Iterable[IndexDef]
+    before: Table, after: Table, indexes_before: Collection[IndexDef], indexes_after: Collection[IndexDef]
 ) -> None:
     """Reject a change whose outcome depends on node-local rows."""
     before, after = expanded(before), expanded(after)
@@ -107,6 +107,8 @@ def refuse_by_rows(
     what = None
     if not unique_after <= unique_before:
         what = "a unique index"
+    elif any(index.exclusion and index not in indexes_before for index in indexes_after):
+        what = "an EXCLUDE constraint"
     elif not _promises(after) <= _promises(before):
         what = "a constraint"
     elif any(column.not_null and not _was(before, column).not_null for column in after.columns):

@@ -6,6 +6,7 @@ from typing import Protocol
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.builds.table_build import Conversion
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import with_companions
 from exdbsql.engine.mvcc.reservations import Reservations
@@ -127,6 +128,8 @@ def indexes_for(
 
 
 def _is(index: Index, definition: IndexDef) -> bool:
+    if (index.exclusion if isinstance(index, ExclusionIndex) else None) != definition.exclusion:
+        return False
     mine = (index.unique, index.definition, index.where, index.nulls_equal, index.method)
     return mine == (
         definition.unique,

@@ -214,6 +214,6 @@ def with_companions(table: Table, dictionary: Dictionary) -> list[IndexDef]:
         replace(index, name=index.name + COMPANION, method="gin")
         for index in found
         if index.method == "btree"
-        and not index.unique
+        and not (index.unique or index.exclusion)
         and any(kind.is_array or kind.is_json for kind in compiler().part_types(table, index, dictionary))
     ]

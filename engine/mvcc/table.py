@@ -27,6 +27,7 @@ from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.computed_index import make_unique_index
 from exdbsql.engine.mvcc.disposal import Disposal, Footprint
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.index import Index, Moves, PrimaryIndex
 from exdbsql.engine.mvcc.journal import Journal, Journals
@@ -50,7 +51,7 @@ from exdbsql.engine.mvcc.versions import (
 )
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.table import Table, TableKind, UniqueKey
 from exdbsql.schema.types.nested_types import structure_to_wire
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -78,7 +79,8 @@ class TableStore:
         primary: the primary key as an index; None if there is none.
         indexes: the other indexes by name, those of unique constraints among them.
         unique_indexes: those that claim uniqueness, the primary key not among them.
-        deferrable_keys: those of its unique keys whose check may wait until the commit.
+        exclusions: those of EXCLUDE constraints.
+        deferrable_keys: those of its unique keys and EXCLUDE constraints whose check may wait until the commit.
         checked_indexes: those that a row may be refused by: the unique ones, and those with expressions, which may
             fail.
         retired: dropped indexes that a plan may still use.
@@ -109,6 +111,7 @@ class TableStore:
         "definition",
         "distributed",
         "dropped",
+        "exclusions",
         "has_gone",
         "indexes",
         "journals",
@@ -157,7 +160,8 @@ class TableStore:
         self.retired: list[weakref.ref[Index]] = []
         self.touched: dict[Key, tuple[int, int]] = {}
         self.reserved = Reservations()
-        self.deferrable_keys = tuple(key for key in definition.uniques if key.deferrable)
+        self.exclusions: tuple[ExclusionIndex, ...] = ()
+        self.deferrable_keys = self.find_deferrable_keys()
         self.distributed = Dots() if definition.kind is TableKind.DISTRIBUTED else None
         self.size_of = row_size_function(definition) if sized else None
         self.shape = shape_of(definition)
@@ -445,6 +449,13 @@ class TableStore:
         self.has_gone = self.has_gone or any(index.gone for index in indexes.values())
         self.unique_indexes = tuple(index for index in indexes.values() if index.unique)
         self.checked_indexes = tuple(index for index in indexes.values() if index.unique or index.is_computed)
+        self.exclusions = tuple(index for index in indexes.values() if isinstance(index, ExclusionIndex))
+        self.deferrable_keys = self.find_deferrable_keys()
+
+    def find_deferrable_keys(self) -> tuple[UniqueKey, ...]:
+        """Compute `deferrable_keys`."""
+        keys = [*self.definition.uniques, *[index.key for index in self.exclusions]]
+        return tuple(key for key in keys if key.deferrable)
 
     # Invariants, for databases opened with is_debug
 

@@ -11,18 +11,16 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.txn import exclusions
-from exdbsql.engine.mvcc.index import OUTSIDE
-from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION
-from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import exclusions
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.table import IndexColumn
-from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
+from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 
 _MANY: Final = 8
 """So many rows are looked at together first."""

@@ -47,9 +47,7 @@ def _committed_conflict(
     return None
 
 
-def statement_clash(
-    index: ExclusionIndex, overlay: Overlay, written: Mapping[Key, Any], snapshot: int
-) -> Clash | None:
+def statement_clash(index: ExclusionIndex, overlay: Overlay, written: Mapping[Key, Any], snapshot: int) -> Clash | None:
     """Compare the values that a statement has written, by key, with all rows that the transaction sees."""
     is_alone = len(written) == len(overlay.writes)
     if (is_alone or len(written) > _MANY) and (clash := mutual_clash(index, written.values())) is not None:

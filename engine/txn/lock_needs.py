@@ -18,7 +18,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.schema.base.lock_modes import EXCLUSION
 from exdbsql.engine.mvcc.index import OUTSIDE
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -26,7 +25,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import left_behind
 from exdbsql.engine.txn.foreign_keys import Reference, Value
 from exdbsql.engine.txn.waivers import is_enforced
-from exdbsql.schema.base.lock_modes import EXCLUSIVE, KEY_SHARE, NO_KEY_UPDATE, PROBE, REPLACED, UPDATED
+from exdbsql.schema.base.lock_modes import EXCLUSION, EXCLUSIVE, KEY_SHARE, NO_KEY_UPDATE, PROBE, REPLACED, UPDATED
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
 
 if TYPE_CHECKING:

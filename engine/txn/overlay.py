@@ -8,8 +8,8 @@ from collections.abc import Collection, Mapping
 from itertools import filterfalse, islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, keys_of_bucket
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import ALL_GROUPS, OUTSIDE, Index
 from exdbsql.engine.mvcc.sorted_set import Bound, within
 from exdbsql.engine.mvcc.table import TableStore

@@ -13,13 +13,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION
-from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.builds.build import FixedRows
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.builds.table_build import Conversion
 from exdbsql.engine.mvcc.computed_index import make_index
+from exdbsql.engine.mvcc.definition_compiler import compiler
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import make_inverted_index, with_companions
 from exdbsql.engine.mvcc.table import TableStore
@@ -29,7 +28,7 @@ from exdbsql.schema.base.overrides import active_overrides, overriding
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
-from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
+from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -9,13 +9,12 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.txn.exclusions import seen_conflict
-from exdbsql.engine.txn.lock_needs import exclusion_needs
 from exdbsql.engine.mvcc.generated_code import indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.exclusions import seen_conflict
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
-from exdbsql.engine.txn.lock_needs import key_columns, rows_of, unique_values_of
+from exdbsql.engine.txn.lock_needs import exclusion_needs, key_columns, rows_of, unique_values_of
 from exdbsql.schema.base.lock_modes import EXCLUSIVE, KEY_SHARE, REPLACED, UPDATED
 from exdbsql.schema.model.table import REPLICATED, ReferentialAction
 
@@ -132,7 +131,11 @@ class RowProof:
 
     def _is_not_excluded(self, index: ExclusionIndex, old: str | None) -> list[str]:
         name, table = self.bind("index", index), self.bind("table", self.store)
-        view = f"own.get({table}), value, key, txn.snapshot" if self.in_transaction else f"None, value, key, {table}.changed_at"
+        view = (
+            f"own.get({table}), value, key, txn.snapshot"
+            if self.in_transaction
+            else f"None, value, key, {table}.changed_at"
+        )
         lines = self.unless(f"{self.bind('seen_conflict', seen_conflict)}({name}, {view}) is not None")
         if self.locks:
             lines.append(f"needs += {self.bind('exclusion_needs', exclusion_needs(index))}(value)")

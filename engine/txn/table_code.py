@@ -9,11 +9,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.txn.exclusions import newest_clash, seen_conflict
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.exclusions import newest_clash, seen_conflict
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
 from exdbsql.schema.errors import Error

@@ -727,7 +727,9 @@ class Transaction(Reads):
                 store = overlay.store
                 if store.dropped or store.renamed_at > self.snapshot:
                     raise constraints.missing_table_conflict(store.name)
-                if store.changed_at > self.snapshot and (self.catalog or constraints.may_collide(overlay, self.snapshot)):
+                if store.changed_at > self.snapshot and (
+                    self.catalog or constraints.may_collide(overlay, self.snapshot)
+                ):
                     for key in overlay.writes:
                         if store.changed_since(key, self.snapshot):
                             raise constraints.write_conflict(store, key, None)

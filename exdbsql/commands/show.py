@@ -221,7 +221,9 @@ def _indexes(dictionary: Dictionary, tables: Any) -> Answer:
             columns = ", ".join((c.expression or c.name) + (" desc" if c.descending else "") for c in index.columns)
             if index.where is not None:
                 columns += f" where {index.where}"
-            rows.append((table.name, index.name, columns, index.unique, "create index"))
+            rows.append(
+                (table.name, index.name, columns, index.unique, "exclude" if index.exclusion else "create index")
+            )
     return _answer(_INDEXES, rows)
 
 

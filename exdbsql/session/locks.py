@@ -22,8 +22,6 @@ from math import inf
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION
-from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, LockRequest, is_guarded
 from exdbsql.cluster.threads import fibers
 from exdbsql.commands.setting_definitions import milliseconds
@@ -38,13 +36,14 @@ from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.lock_needs import LockNeeds, Need, Needs, Rerun, changed_row, rows_of
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.row_locker import is_written_by_others
+from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY, RELATIONS, SHARED
 from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
-from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
+from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 from exdbsql.session.lock_batch import LockBatch, run_alone_batched, run_batched
 from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.lock_owner import LockOwner, Wanted

@@ -12,7 +12,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import UniqueKey
+from exdbsql.schema.model.table import IndexDef, UniqueKey
 
 
 @overridable
@@ -70,7 +70,7 @@ def _pass_of(action: actions.AlterAction, read: Collection[str]) -> int:
             return 1
         case actions.AddColumn():
             return 3
-        case actions.SetNotNull() | actions.UseIndex() | actions.AddConstraint(UniqueKey()):
+        case actions.SetNotNull() | actions.UseIndex() | actions.AddConstraint(UniqueKey() | IndexDef()):
             return 4
         case actions.AddConstraint() | actions.SetDefault() | actions.AddIdentity():
             return 5

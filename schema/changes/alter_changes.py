@@ -23,6 +23,7 @@ from exdbsql.schema.changes.alter_rules import (
     require_missing_column,
     require_unreferenced,
 )
+from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.table_changes import release_sequences, sequence_users, with_own_sequence
 from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
@@ -64,8 +65,8 @@ from exdbsql.schema.model.expressions import (
     referenced_columns,
 )
 from exdbsql.schema.model.relation_names import TakenNames
-from exdbsql.schema.model.table import Check, Column, Table, UniqueKey
-from exdbsql.schema.model.table_rules import complete_table, require_single_primary_key
+from exdbsql.schema.model.table import Check, Column, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table_rules import complete_table, require_new_constraint, require_single_primary_key
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -134,6 +135,10 @@ def _add_constraint(dictionary: "Dictionary", table: Table, action: AddConstrain
     constraint = action.constraint
     for name in action.include:
         column_of(table, name)
+    if isinstance(constraint, IndexDef):
+        return add_exclusion(dictionary, table, constraint)
+    if constraint.name in dictionary.indexes and not isinstance(constraint, UniqueKey):
+        require_new_constraint(table.name, constraint.name, dictionary.exclusions_of(table.name))
     if isinstance(constraint, UniqueKey) and action.primary:
         require_single_primary_key(table.name, exists=table.declared_primary_key is not None)
         if constraint.deferrable:
@@ -155,7 +160,7 @@ def _use_index(dictionary: "Dictionary", table: Table, action: UseIndex) -> "Dic
 
 
 def _alter_constraint(dictionary: "Dictionary", table: Table, action: AlterConstraint) -> "Dictionary":
-    _require_constraint(table, action.name)
+    _require_constraint(dictionary, table, action.name)
     made = alter_constraints.with_timing(table, action)
     return dictionary if made == table else with_table(dictionary, made)
 
@@ -203,8 +208,8 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
     return with_adapted_views(dictionary, changed, RelationChange(table.name, table.name))
 
 
-def _require_constraint(table: Table, name: str) -> None:
-    if name not in table.constraint_names:
+def _require_constraint(dictionary: "Dictionary", table: Table, name: str) -> None:
+    if name not in table.constraint_names and name not in dictionary.exclusions_of(table.name):
         message = f'constraint "{name}" of relation "{table.name}" does not exist'
         hint = did_you_mean(name, table.constraint_names)
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
@@ -212,8 +217,8 @@ def _require_constraint(table: Table, name: str) -> None:
 
 def _validate_constraint(dictionary: "Dictionary", table: Table, action: ValidateConstraint) -> "Dictionary":
     name, valid = action.name, action.is_valid
-    _require_constraint(table, name)
-    if any(key.name == name for key in table.unique_keys):
+    _require_constraint(dictionary, table, name)
+    if name not in table.constraint_names or any(key.name == name for key in table.unique_keys):
         message = f'constraint "{name}" of relation "{table.name}" is not a foreign key or check constraint'
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     made = replace(
@@ -236,10 +241,12 @@ def _check_storage_setting(dictionary: "Dictionary", table: Table, action: Stora
 
 def _drop_constraint(dictionary: "Dictionary", table: Table, action: DropConstraint) -> "Dictionary":
     if action.name not in table.constraint_names:
+        if action.name in dictionary.exclusions_of(table.name):
+            return dictionary.changed(indexes=dictionary.indexes.without((action.name,)))
         require_no_constraint_trigger(dictionary, table, bare_name(action.name))
     if action.if_exists and action.name not in table.constraint_names:
         return dictionary
-    _require_constraint(table, action.name)
+    _require_constraint(dictionary, table, action.name)
     lost = [key for key in table.unique_keys if key.name == action.name]
     dictionary = require_unreferenced(dictionary, table, lost, cascade=action.cascade)
     table = dictionary.table(table.name)

@@ -33,7 +33,7 @@ def _usable_index(dictionary: "Dictionary", table: Table, name: str) -> IndexDef
     if name not in dictionary.relation_names():
         message, hint = f'index "{name}" does not exist', did_you_mean(name, dictionary.indexes)
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
-    if dictionary.kind_of_relation(name) == "CONSTRAINT":
+    if dictionary.kind_of_relation(name) == "CONSTRAINT" or (index is not None and index.exclusion is not None):
         raise ProgrammingError(f'index "{name}" is already associated with a constraint', sqlstate=wrong_state)
     if index is None:
         raise ProgrammingError(f'"{name}" is not an index', sqlstate=sqlstate.WRONG_OBJECT_TYPE)

@@ -8,6 +8,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name
 from exdbsql.schema.changes.alter_rules import column_of, require_missing_column
 from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
+from exdbsql.schema.changes.exclusion_changes import rename_exclusion
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapted_views
 from exdbsql.schema.errors import ProgrammingError
@@ -123,10 +124,12 @@ def _renamed_in_index(index: IndexDef, old: str, new: str) -> IndexDef:
 def rename_constraint(dictionary: "Dictionary", table: Table, action: RenameConstraint) -> "Dictionary":
     """The dictionary with the constraint called otherwise."""
     old, new = action.name, action.new_name
+    if old in dictionary.exclusions_of(table.name):
+        return rename_exclusion(dictionary, dictionary.indexes[old], new)
     if old not in table.constraint_names:
         message = f'constraint "{old}" for table "{table.name}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
-    require_new_constraint(table.name, new, table.constraint_names)
+    require_new_constraint(table.name, new, dictionary.constraint_names(table))
     if any(key.name == old for key in table.unique_keys):
         require_new_relation(new, dictionary.relation_names())
 

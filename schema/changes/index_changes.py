@@ -27,7 +27,7 @@ def create_index(dictionary: "Dictionary", stmt: CreateIndex) -> "Dictionary":
 def drop_indexes(dictionary: "Dictionary", stmt: DropIndex) -> "Dictionary":
     """The dictionary without the indexes."""
     for name in stmt.names:
-        if name not in dictionary.indexes:
+        if name not in dictionary.indexes or dictionary.indexes[name].exclusion is not None:
             _refuse(dictionary, name, if_exists=stmt.if_exists)
     gone = {name for name in stmt.names if name in dictionary.indexes}
     dictionary = release_indexes(dictionary, gone, cascade=stmt.cascade)
@@ -36,7 +36,8 @@ def drop_indexes(dictionary: "Dictionary", stmt: DropIndex) -> "Dictionary":
 
 def _refuse(dictionary: "Dictionary", name: str, *, if_exists: bool) -> None:
     """Raises unless the index simply does not exist and need not."""
-    if (table := dictionary.table_of_key(name)) is not None:
+    index = dictionary.indexes.get(name)
+    if (table := dictionary.table_of_key(name) if index is None else dictionary.tables[index.table]) is not None:
         message = f"cannot drop index {name} because constraint {name} on table {table.name} requires it"
         raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
     if name in dictionary.relation_names():

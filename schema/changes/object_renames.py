@@ -7,6 +7,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.changes.alter_renames import rename_constraint
 from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
+from exdbsql.schema.changes.exclusion_changes import rename_exclusion
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.changes.view_dependencies import (
     RelationChange,
@@ -29,6 +30,8 @@ def rename_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
     """The dictionary with the index, or the constraint that it is of, called otherwise."""
     if (table := dictionary.table_of_key(stmt.name)) is not None:
         return rename_constraint(dictionary, table, RenameConstraint(stmt.name, stmt.new_name))
+    if (index := dictionary.indexes.get(stmt.name)) is not None and index.exclusion is not None:
+        return rename_exclusion(dictionary, index, stmt.new_name)
     return _renamed(dictionary, stmt, "INDEX")
 
 

@@ -7,6 +7,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import combined_name, did_you_mean, quote_name, quote_text
 from exdbsql.schema.base.persistent_map import PersistentMap
+from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
 from exdbsql.schema.errors import ProgrammingError
@@ -39,11 +40,14 @@ def create_table(dictionary: "Dictionary", stmt: CreateTable) -> "Dictionary":
     table = complete_table(table, TakenNames(taken, [made.name for made in sequences]))
     table = replace(complete_foreign_keys(table, dictionary), id=dictionary.next_table_id)
     numbered = {made.name: replace(made, id=table.id + 1 + i) for i, made in enumerate(sequences)}
-    return dictionary.changed(
+    changed = dictionary.changed(
         tables=dictionary.tables.set(table.name, table),
         sequences=dictionary.sequences.updated(numbered),
         next_table_id=table.id + 1 + len(numbered),
     )
+    for index in sorted(stmt.exclusions, key=lambda index: not index.name):
+        changed = replace(add_exclusion(changed, table, index), version=changed.version)
+    return changed
 
 
 def with_own_sequence(

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.ddl.constraints import TableDraft, read_table_constraint, skip_expression, within
+from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
@@ -36,12 +37,12 @@ from exdbsql.schema.model.ddl_actions import (
 )
 from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
-from exdbsql.schema.model.table import Check, UniqueKey
+from exdbsql.schema.model.table import Check, IndexDef, UniqueKey
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_declared_type
 
-_CONSTRAINT_WORDS = ("constraint", "primary", "unique", "check", "foreign", "exclude")
+_CONSTRAINT_WORDS = ("constraint", "primary", "unique", "check", "foreign")
 _FEATURE_WORDS = ("always", "replica", "trigger", "rule", "force", "row", "level", "security", "partition", "schema")
 
 
@@ -72,6 +73,8 @@ def _read_rename(reader: TokenReader) -> AlterAction:
 def _read_action(reader: TokenReader, table: str) -> AlterAction:
     token = reader.peek()
     if reader.accept("add"):
+        if next_is_exclusion(reader):
+            return AddConstraint(read_exclusion(reader, TableDraft(table)))
         following = reader.peek()
         if following is not None and following.is_word(*_CONSTRAINT_WORDS):
             return _read_use_index(reader) or _read_add_constraint(reader, table)
@@ -127,7 +130,7 @@ def _read_add_constraint(reader: TokenReader, table: str) -> AlterAction:
     token = reader.peek()
     if not reader.accept("not", "valid"):
         return action
-    if isinstance(action.constraint, UniqueKey):
+    if isinstance(action.constraint, UniqueKey | IndexDef):
         raise reader.not_supported("NOT VALID for a PRIMARY KEY or UNIQUE constraint", at=token)
     return AddConstraint(replace(action.constraint, is_valid=False))
 

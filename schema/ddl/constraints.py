@@ -17,7 +17,7 @@ from exdbsql.schema.ddl.storage import accept_column_storage, accept_parameters,
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import Column, ForeignKey, Identity, UniqueKey
+from exdbsql.schema.model.table import Column, ForeignKey, Identity, IndexDef, UniqueKey
 from exdbsql.schema.model.table_rules import require_new_constraint, require_single_primary_key
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -50,6 +50,7 @@ class TableDraft:
     included: list[tuple[str, Token | None]] = field(default_factory=list)
     constraint_names: list[str] = field(default_factory=list)
     foreign_keys: list[ForeignKey] = field(default_factory=list)
+    exclusions: list[IndexDef] = field(default_factory=list)
     generated: list[tuple[str, int, int]] = field(default_factory=list)
     sequences: list[tuple[str, SequenceOptions]] = field(default_factory=list)
 
@@ -66,7 +67,8 @@ class TableDraft:
             self.uniques.append(key)
 
 
-def _read_constraint_name(reader: TokenReader, draft: TableDraft) -> str:
+def read_constraint_name(reader: TokenReader, draft: TableDraft) -> str:
+    """Consume ``CONSTRAINT name`` if it comes next. Return the name, or ""."""
     if not reader.accept("constraint"):
         return ""
     token = reader.peek()
@@ -78,12 +80,9 @@ def _read_constraint_name(reader: TokenReader, draft: TableDraft) -> str:
 
 
 def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
-    """Consumes a constraint of the table, if one comes next."""
-    following = reader.peek(1)
-    if reader.next_is("exclude") and following is not None and (following.is_word("using") or following.is_symbol("(")):
-        raise reader.not_supported("an EXCLUDE constraint")
+    """Consumes a constraint of the table, if one comes next. :mod:`.exclusions` reads EXCLUDE."""
     named = reader.next_is("constraint")
-    name = _read_constraint_name(reader, draft)
+    name = read_constraint_name(reader, draft)
     token = reader.peek()
     if reader.accept("foreign", "key"):
         columns = tuple(column for column, _ in read_column_names(reader))
@@ -97,10 +96,8 @@ def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
         _read_table_key(reader, draft, name, primary=True, at=token)
     elif reader.accept("unique"):
         _read_table_key(reader, draft, name, primary=False, at=token)
-    elif named and reader.next_is("exclude"):
-        raise reader.not_supported("an EXCLUDE constraint")
     elif named:
-        raise reader.syntax_error(expected="PRIMARY KEY, UNIQUE, CHECK or FOREIGN KEY")
+        raise reader.syntax_error(expected="PRIMARY KEY, UNIQUE, CHECK, EXCLUDE or FOREIGN KEY")
     else:
         return False
     _refuse_timing(reader)
@@ -123,7 +120,7 @@ def _read_table_key(reader: TokenReader, draft: TableDraft, name: str, *, primar
 def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str]) -> bool:
     """Consumes a constraint of the newest column, if one comes next; `seen` holds those that may come only once."""
     named = reader.next_is("constraint")
-    name = _read_constraint_name(reader, draft)
+    name = read_constraint_name(reader, draft)
     column = draft.columns[-1]
     token = reader.peek()
     if not named and reader.next_is("collate"):

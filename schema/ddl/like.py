@@ -11,7 +11,14 @@ from exdbsql.schema.base.stored_names import bare_name, sibling_name
 from exdbsql.schema.changes.alter_identity import identity_sequence
 from exdbsql.schema.model.ddl_statements import CreateTableLike, LikeClause
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.printer import check_sql, column_sql, comment_sql, index_columns_sql, unique_key_sql
+from exdbsql.schema.model.printer import (
+    check_sql,
+    column_sql,
+    comment_sql,
+    exclusion_sql,
+    index_columns_sql,
+    unique_key_sql,
+)
 from exdbsql.schema.model.table import CommentKey, Table
 
 
@@ -37,7 +44,10 @@ def plain_statements(
         for index in before.indexes_of(source.name) if "indexes" in clause.included else ():
             known = current().indexes
             unique = "UNIQUE " if index.unique else ""
-            yield f"CREATE {unique}INDEX ON {quote_name(name)} {index_columns_sql(index)}"
+            if index.exclusion:
+                yield f"ALTER TABLE {quote_name(name)} ADD {exclusion_sql(index)}"
+            else:
+                yield f"CREATE {unique}INDEX ON {quote_name(name)} {index_columns_sql(index)}"
             (added,) = current().indexes.keys() - known.keys()
             copies[CommentKey("INDEX", index.name)] = CommentKey("INDEX", added)
         if "comments" in clause.included:

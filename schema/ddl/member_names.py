@@ -14,7 +14,8 @@ def with_member_names(statement: ddl.DdlStatement) -> ddl.DdlStatement:
     match statement:
         case ddl.CreateTable(table):
             sequences = tuple((column, _placed(table.name, options)) for column, options in statement.sequences)
-            return replace(statement, table=with_constraint_names(table), sequences=sequences)
+            exclusions = tuple(_placed(table.name, index) for index in statement.exclusions)
+            return replace(statement, table=with_constraint_names(table), sequences=sequences, exclusions=exclusions)
         case ddl.CreateIndex(index):
             return replace(statement, index=_placed(index.table, index))
         case ddl.AlterTable(name):

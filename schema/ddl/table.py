@@ -9,6 +9,7 @@ from typing import Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.constraints import TableDraft, read_column_constraint, read_table_constraint, within
+from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.storage import accept_parameters, accept_tablespace
 from exdbsql.schema.errors import ProgrammingError
@@ -84,7 +85,7 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
     if clauses:
         tail = reader.slice(tail_start, reader.previous_end())
         return CreateTableLike(table, if_not_exists, (), tuple(clauses), tuple(elements), head, tail)
-    return CreateTable(table, if_not_exists, tuple(draft.sequences))
+    return CreateTable(table, if_not_exists, tuple(draft.sequences), exclusions=tuple(draft.exclusions))
 
 
 def accept_temporary(reader: TokenReader, kind: Token | None) -> bool:
@@ -152,7 +153,9 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> tuple[list[str], l
         if reader.accept("like"):
             clauses.append(LikeClause(read_relation_name(reader), _read_like_options(reader), len(elements)))
         else:
-            if read_table_constraint(reader, draft):
+            if next_is_exclusion(reader):
+                draft.exclusions.append(read_exclusion(reader, draft))
+            elif read_table_constraint(reader, draft):
                 reader.accept("not", "valid")  # A new table has no rows, so the constraint is valid.
             else:
                 read_column(reader, draft)

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, UniqueKey
+from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, IndexDef, UniqueKey
 from exdbsql.schema.model.triggers import Firing
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
@@ -14,7 +14,7 @@ from exdbsql.schema.types.sql_types import SqlType
 class AddConstraint:
     """``ADD [CONSTRAINT name] ...``; `primary` makes a UniqueKey the primary key. The `include` columns must exist."""
 
-    constraint: UniqueKey | Check | ForeignKey
+    constraint: UniqueKey | Check | ForeignKey | IndexDef
     primary: bool = False
     include: tuple[str, ...] = ()
 

@@ -33,11 +33,13 @@ class CreateTable(Statement):
     """``CREATE TABLE``. `table.id` is 0; constraints that were not named have the name "".
 
     `sequences`: the options of the sequences of serial and identity columns, by column.
+    `exclusions`: the EXCLUDE constraints.
     """
 
     table: Table
     if_not_exists: bool = False
     sequences: tuple[tuple[str, SequenceOptions], ...] = ()
+    exclusions: tuple[IndexDef, ...] = field(default=(), kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -283,6 +283,14 @@ class Dictionary:
             self.types, without_ids, self.indexes, sequences, self.views, self.comments, self.routines, self.triggers
         )
 
+    def exclusions_of(self, table: str) -> dict[str, IndexDef]:
+        """The EXCLUDE constraints of a table, by name."""
+        return {index.name: index for index in self.indexes_of(table) if index.exclusion is not None}
+
+    def constraint_names(self, table: Table) -> tuple[str, ...]:
+        """The names of a table's constraints, including its EXCLUDE constraints."""
+        return (*table.constraint_names, *self.exclusions_of(table.name))
+
     def relation_names(self) -> RelationNames:
         """The names of all tables, indexes, keys, sequences and views. They share one namespace."""
         return RelationNames(self)
@@ -307,7 +315,7 @@ class Dictionary:
         if key.kind == "COLUMN":
             return table is not None and table.has_column(key.part)
         if key.kind == "CONSTRAINT":
-            return table is not None and key.part in table.constraint_names
+            return table is not None and key.part in self.constraint_names(table)
         holders: dict[str, Container[str]] = {
             "TABLE": self.tables,
             "INDEX": self.indexes,
@@ -336,6 +344,8 @@ def _affected_comments(before: Dictionary, after: Dictionary) -> Iterator[Commen
         elif old is not None and part in _MAPS:
             yield from before.comments_on(key)
             yield from (CommentKey("INDEX", unique.name) for unique in (old.unique_keys if part == "tables" else ()))
+            if part == "indexes" and (comment := CommentKey("CONSTRAINT", old.table, key)) in before.comments:
+                yield comment
 
 
 def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> dict[str, Any]:

@@ -167,6 +167,8 @@ def _provided(before: Dictionary, part: str, key: Any, old: Any, new: Any) -> It
         yield "owner", key.name
     if part == "indexes" and old is not None and old.unique and old.is_plain:
         yield key_term(old.table, old.column_names)
+    if part == "indexes" and old is not None and old.exclusion is not None and new is None:
+        yield "constraint", old.table, key
     if part == "tables":
         yield from (("name", unique.name) for table in (old, new) if table is not None for unique in table.unique_keys)
     if part == "tables" and old is not None:
@@ -296,7 +298,7 @@ def _table_state(dictionary: Dictionary, table: Table, word: str, names: list[st
             return [keys, [str(table.column(name).type) for name in names]] if keys else None
         case "owner":
             return dictionary.access.acl(ObjectKey("table", table.name)).owner
-    return names[0] in (table.column_names if word == "column" else table.constraint_names) or None
+    return names[0] in (table.column_names if word == "column" else dictionary.constraint_names(table)) or None
 
 
 def _unique_keys(dictionary: Dictionary, table: Table) -> list[tuple[str, tuple[str, ...]]]:

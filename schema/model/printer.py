@@ -46,11 +46,13 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
     own = {s.owned_by[1]: s for s in sequences if s.owned_by is not None and s.owned_by[0] == table.name}
     table, added = _split_constraints(table)
     lines = [column_sql(column, table, own.get(column.name)) for column in table.columns] + _constraint_lines(table)
+    indexes = list(indexes)
+    lines += [_named_exclusion(index) for index in indexes if index.exclusion]
     body = ",\n    ".join(lines)
     statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){ending};"]
     if table.query is not None:
         statements = [f"CREATE MATERIALIZED VIEW {quote_name(table.name)} (\n    {body}\n) AS {table.query};"]
-    return "\n".join(statements + [f"{create_index_sql(index)};" for index in indexes] + added)
+    return "\n".join(statements + [f"{create_index_sql(index)};" for index in indexes if not index.exclusion] + added)
 
 
 def _split_constraints(table: Table) -> tuple[Table, list[str]]:
@@ -91,7 +93,9 @@ def create_type_sql(enum: SqlType) -> str:
 
 
 def create_index_sql(index: IndexDef) -> str:
-    """``CREATE [UNIQUE] INDEX name ON table (columns) ...``, without a semicolon."""
+    """``CREATE [UNIQUE] INDEX name ON table (columns) ...``, or ALTER TABLE for a constraint, without a semicolon."""
+    if index.exclusion:
+        return f"ALTER TABLE {quote_name(index.table)} ADD {_named_exclusion(index)}"
     unique = "UNIQUE " if index.unique else ""
     return f"CREATE {unique}INDEX {quote_name(index.name)} ON {quote_name(index.table)} {index_columns_sql(index)}"
 
@@ -108,6 +112,24 @@ def index_columns_sql(index: IndexDef) -> str:
     if index.options:
         text += f" WITH {options_sql(index.options)}"
     return text if index.where is None else f"{text} WHERE {index.where}"
+
+
+def exclusion_sql(index: IndexDef, parts: Iterable[str] | None = None, where: str | None = None) -> str:
+    """``EXCLUDE USING method (part WITH operator, ...) ...``. `parts` and `where` replace the stored texts."""
+    assert index.exclusion is not None
+    pairs = zip(parts or map(_index_column_sql, index.columns), index.exclusion.operators, strict=True)
+    text = f"EXCLUDE USING {quote_name(index.method)} ({', '.join(f'{part} WITH {sign}' for part, sign in pairs)})"
+    if index.include:
+        text += f" INCLUDE ({quote_names(index.include)})"
+    if index.options:
+        text += f" WITH {options_sql(index.options)}"
+    if index.where is not None:
+        text += f" WHERE ({where or index.where})"
+    return text + timing_sql(index.as_key())
+
+
+def _named_exclusion(index: IndexDef) -> str:
+    return f"CONSTRAINT {quote_name(bare_name(index.name))} {exclusion_sql(index)}"
 
 
 def options_sql(options: Iterable[tuple[str, str]]) -> str:

@@ -159,8 +159,17 @@ BUILT_IN_METHODS: Final = (*ORDERED_METHODS, "gin", "gist", "spgist")
 
 
 @dataclass(frozen=True, slots=True)
+class Exclusion:
+    """What makes an index an EXCLUDE constraint: an operator for each key part, and the timing as in `UniqueKey`."""
+
+    operators: tuple[str, ...]
+    deferrable: bool = False
+    initially_deferred: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class IndexDef:
-    """An index from CREATE INDEX. The index of a constraint is represented by its `UniqueKey` instead.
+    """An index from CREATE INDEX, or an EXCLUDE constraint. A `UniqueKey` represents its own index.
 
     Attributes:
         where: text of the condition of the rows that a partial index holds, or None.
@@ -178,6 +187,12 @@ class IndexDef:
     nulls_not_distinct: bool = False
     method: str = "btree"
     options: tuple[tuple[str, str], ...] = ()
+    exclusion: Exclusion | None = None
+
+    def as_key(self) -> UniqueKey:
+        """The name, columns and timing, by which SET CONSTRAINTS and ON CONFLICT know a constraint."""
+        timing = self.exclusion or Exclusion(())
+        return UniqueKey(self.name, self.column_names, timing.deferrable, timing.initially_deferred)
 
     def as_btree(self) -> "IndexDef":
         """The same index without its method, operator classes and options."""
@@ -191,8 +206,8 @@ class IndexDef:
 
     @property
     def is_plain(self) -> bool:
-        """Whether the index is neither a partial index nor an expression index."""
-        return self.where is None and all(column.expression is None for column in self.columns)
+        """Whether the index is not a partial index, an expression index or an EXCLUDE constraint."""
+        return self.where is self.exclusion is None and all(column.expression is None for column in self.columns)
 
     @property
     def column_names(self) -> tuple[str, ...]:

@@ -92,7 +92,7 @@ def complete_index(index: IndexDef, table: Table, taken: Container[str]) -> Inde
         _check_key((), types)
     names = tuple(column.name for column in index.columns if column.expression is None)
     for position, name in enumerate(names):
-        require_key_column(name, types, names[:position])
+        require_key_column(name, types, () if index.exclusion else names[:position])
         if index.method in ORDERED_METHODS:
             require_order(name, types[name])
     for name in index.include:
@@ -102,7 +102,8 @@ def complete_index(index: IndexDef, table: Table, taken: Container[str]) -> Inde
     for text, place in index_expressions(index):
         check_expression(text, table.name, table.column_names, place)
     if not index.name:
-        return replace(index, name=combined_name(index.table, map(_part_name, index.columns), "idx", taken))
+        suffix = "excl" if index.exclusion else "idx"
+        return replace(index, name=combined_name(index.table, map(_part_name, index.columns), suffix, taken))
     check_name(index.name)
     require_new_relation(index.name, taken)
     return index

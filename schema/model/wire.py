@@ -11,6 +11,7 @@ from typing import Any
 from exdbsql.schema.model.table import (
     Check,
     Column,
+    Exclusion,
     ForeignKey,
     Identity,
     IndexColumn,
@@ -96,22 +97,24 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
 def index_to_wire(index: IndexDef) -> list[Any]:
     """name, table, columns with directions, expressions and ends of NULLs, unique, condition, INCLUDE, NULLS NOT DISTINCT.
 
-    The method and the options follow unless it is a btree index.
+    The method and the options follow unless it is a btree index. An EXCLUDE constraint adds its operators and timing.
     """
     columns = [
         [c.name, c.descending, c.expression, c.nulls_swapped, *filter(None, [c.operator_class, c.class_sql])]
         for c in index.columns
     ]
     rest: list[Any] = [list(index.include), index.nulls_not_distinct]
-    if index.method != "btree":
+    if index.method != "btree" or index.exclusion:
         rest += [index.method, list(map(list, index.options))]
+    if one := index.exclusion:
+        rest += [list(one.operators), one.deferrable, one.initially_deferred]
     return [index.name, index.table, columns, index.unique, index.where, *rest]
 
 
 def index_from_wire(packed: Any) -> IndexDef:
     """The index that `index_to_wire` gave."""
     name, table, columns, unique, where, include, nulls_equal, *rest = packed
-    method, options = rest or ("btree", ())
+    method, options, *exclusion = rest or ("btree", ())
     parts = tuple(
         IndexColumn(_text(column), bool(descending), _or_none(text), bool(swapped), *map(_text, classes))
         for column, descending, text, swapped, *classes in columns
@@ -127,6 +130,7 @@ def index_from_wire(packed: Any) -> IndexDef:
         bool(nulls_equal),
         _text(method),
         given,
+        Exclusion(tuple(map(_text, exclusion[0])), *map(bool, exclusion[1:3])) if exclusion else None,
     )
 
 

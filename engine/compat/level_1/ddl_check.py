@@ -8,7 +8,7 @@ from typing import Any, Final
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.ddl import alter, constraints, indexes, parser
+from exdbsql.schema.ddl import alter, constraints, exclusions, indexes, parser
 from exdbsql.schema.model import table_rules
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, SetType
@@ -121,6 +121,11 @@ def _read_create_index(current: AnyFunction, reader: TokenReader) -> CreateIndex
     if statement.index.method not in BUILT_IN_METHODS:
         LEVEL_1.refuse(f"the index method {statement.index.method}")
     return replace(statement, index=statement.index.as_btree())
+
+
+@LEVEL_1.replaces(exclusions.read_exclusion)
+def _read_exclusion(*_: Any) -> IndexDef:
+    LEVEL_1.refuse("an EXCLUDE constraint")
 
 
 @LEVEL_1.replaces(table_rules.complete_index)

@@ -30,10 +30,13 @@ def arbiters(context: StatementContext, node: syntax.OnConflict, table: Table, a
         found: tuple[UniqueKey, ...] = (_named(context, node, table),)
     else:
         found = _inferred(context, node, table, alias) if node.elements else ()
-    concerned = found if node.constraint is not None or node.elements else table.unique_keys
+    concerned = found if node.constraint is not None or node.elements else _constraints(context, table)
     if any(key.deferrable for key in concerned):
         message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters"
         raise context.error(node, message, sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
+    if node.assignments and any(key.name in context.dictionary.exclusions_of(table.name) for key in found):
+        message = "ON CONFLICT DO UPDATE not supported with exclusion constraints"
+        raise context.error(node, message, sqlstate.WRONG_OBJECT_TYPE)
     if node.elements and not found:
         raise context.error(
             node,
@@ -43,9 +46,14 @@ def arbiters(context: StatementContext, node: syntax.OnConflict, table: Table, a
     return found
 
 
+def _constraints(context: StatementContext, table: Table) -> tuple[UniqueKey, ...]:
+    """The unique keys and the EXCLUDE constraints."""
+    return (*table.unique_keys, *(index.as_key() for index in context.dictionary.exclusions_of(table.name).values()))
+
+
 def _named(context: StatementContext, node: syntax.OnConflict, table: Table) -> UniqueKey:
     name = node.constraint
-    found = next((key for key in table.unique_keys if bare_name(key.name) == name), None)
+    found = next((key for key in _constraints(context, table) if bare_name(key.name) == name), None)
     if found is None:
         message = f'constraint "{name}" for table "{table.name}" does not exist'
         raise context.error(node, message, sqlstate.UNDEFINED_OBJECT)
@@ -75,7 +83,7 @@ def _inferred(context: StatementContext, node: syntax.OnConflict, table: Table, 
         matched = _matches(matcher, table, index, bound_parts, columns, expressions, conditions)
         matcher.pin(matched=matched)
         if matched:
-            found.append(UniqueKey(index.name, index.column_names))
+            found.append(index.as_key())
     return tuple(found)
 
 

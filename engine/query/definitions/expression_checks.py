@@ -19,6 +19,7 @@ from exdbsql.engine.query.binder.definitions import (
     new_expression,
     stored_expression,
 )
+from exdbsql.engine.query.definitions.exclusion_checks import check_exclusion
 from exdbsql.engine.query.definitions.index_functions import (
     bound_condition,
     bound_expression,
@@ -133,7 +134,10 @@ def _check_index(index: IndexDef, dictionary: Dictionary) -> None:
         with _placed(index.where):
             value = bound_condition(table, index.where, dictionary, _ROW)
         _require_immutable(value, index.where, "an index predicate")
-    column_classes(index, part_types(table, index, dictionary))
+    types = part_types(table, index, dictionary)
+    if index.exclusion is not None:
+        check_exclusion(index, index.exclusion, types, dictionary)
+    column_classes(index, types)
     index_function(table, index, dictionary)
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
-from exdbsql.engine.txn.exclusions import seen_conflict
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.exclusions import seen_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import PROBE

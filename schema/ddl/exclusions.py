@@ -1,0 +1,67 @@
+"""Parses an EXCLUDE constraint into the definition of its index."""
+
+from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.ddl.constraints import TableDraft, read_constraint_name, within
+from exdbsql.schema.ddl.foreign_keys import read_timing
+from exdbsql.schema.ddl.indexes import read_index_column, read_index_method
+from exdbsql.schema.ddl.names import read_column_names
+from exdbsql.schema.ddl.storage import accept_tablespace, read_parameters
+from exdbsql.schema.model.expressions import check_expression
+from exdbsql.schema.model.table import Exclusion, IndexDef
+from exdbsql.schema.types.token_reader import TokenReader
+
+
+def next_is_exclusion(reader: TokenReader) -> bool:
+    """Whether an EXCLUDE constraint comes next, and not a column of that name."""
+    start = 2 if reader.next_is("constraint") else 0
+    word, following = reader.peek(start), reader.peek(start + 1)
+    if word is None or not word.is_word("exclude"):
+        return False
+    return start > 0 or (following is not None and (following.is_word("using") or following.is_symbol("(")))
+
+
+@overridable
+def read_exclusion(reader: TokenReader, draft: TableDraft) -> IndexDef:
+    """``[CONSTRAINT name] EXCLUDE [USING method] (element WITH operator, ...)`` and the clauses that follow."""
+    name = read_constraint_name(reader, draft)
+    reader.expect("exclude")
+    method = read_index_method(reader, unique=False) if reader.accept("using") else "btree"
+    columns, operators = [], []
+    reader.expect_symbol("(")
+    while not columns or reader.accept_symbol(","):
+        columns.append(read_index_column(reader, draft.name, []))
+        reader.expect("with")
+        operators.append(_read_operator(reader))
+    reader.expect_symbol(")")
+    include = tuple(column for column, _ in read_column_names(reader)) if reader.accept("include") else ()
+    options = read_parameters(reader) if reader.accept("with") else {}
+    accept_tablespace(reader, "using", "index")
+    condition = _read_condition(reader, draft.name) if reader.accept("where") else None
+    exclusion = Exclusion(tuple(operators), *read_timing(reader))
+    if reader.next_is("not", "valid"):
+        raise reader.not_supported("NOT VALID for an EXCLUDE constraint")
+    return IndexDef(
+        name, draft.name, tuple(columns), False, condition, include, False, method, tuple(options.items()), exclusion
+    )
+
+
+def _read_operator(reader: TokenReader) -> str:
+    is_wrapped = reader.accept("operator")
+    if is_wrapped:
+        reader.expect_symbol("(")
+    if reader.accept("pg_catalog") or reader.accept("public"):
+        reader.expect_symbol(".")
+    token = reader.peek()
+    if token is None or token.kind is not TokenKind.SYMBOL or token.is_symbol("(", ")", "[", "]", ",", ".", ";", "::"):
+        raise reader.syntax_error(expected="an operator")
+    reader.take()
+    if is_wrapped:
+        reader.expect_symbol(")")
+    return "<>" if token.value == "!=" else token.value
+
+
+def _read_condition(reader: TokenReader, table: str) -> str:
+    start, end = reader.inside_parentheses()
+    with within(reader, start):
+        return check_expression(reader.slice(start, end), table, None, "index predicates")
