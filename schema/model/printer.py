@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from exdbsql.schema.base.identifiers import combined_name, quote_name, quote_names, quote_text
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.domains import create_domain_sql
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
