@@ -3,7 +3,7 @@
 A built-in type that has an order needs no class: every method in `BUILT_IN_METHODS` accepts it under any class name.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from typing import Final
 
 from exdbsql.engine.mvcc.built_in_classes import CLASSES
@@ -33,16 +33,19 @@ def _is_from(manifest: Manifest, kind: SqlType) -> bool:
     return kind.name in manifest.types and kind.definition is not None
 
 
-def find_class(method: str, declared: str | None, kind: SqlType) -> OperatorClass | None:
-    """Return the declared class, or the type's default, if it accepts the type."""
+def find_class(
+    method: str, declared: str | None, kind: SqlType, installed: Container[str] = ()
+) -> OperatorClass | None:
+    """Return the declared class, or the type's default, if it accepts the type. `installed` extensions add defaults."""
     names = {kind.name, "anyarray" if kind.is_array else _ALSO_ACCEPTED_AS.get(kind.name)}
     if kind.definition is not None and kind.definition.layout[0] == "S" and declared and method not in ORDERED_METHODS:
         names.add("text")  # The class takes the `str` of a string type's values.
+    names |= {"anyenum"} if kind.labels is not None else set()
     found = [one for one in CLASSES if one.type in names]
     for manifest in manifests():
         if _is_from(manifest, kind):
             found += [one for one in classes_of(manifest) if one.type in (kind.name, "anyrange")]
-        elif declared in manifest.operator_classes:
+        elif declared in manifest.operator_classes or manifest.name in installed:
             found += [one for one in classes_of(manifest) if one.type in names]
     usable = (one for one in found if one.method == method)
     return next((one for one in usable if (one.is_default if declared is None else one.name == declared)), None)

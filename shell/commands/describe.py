@@ -324,7 +324,7 @@ def _below_view(context: Context, name: str) -> list[str]:
 def _below_table(context: Context, name: str) -> list[str]:
     """What psql writes under a table: keys, indexes, checks, and the foreign keys in both directions."""
     constraints = _ask(context, _CONSTRAINTS_OF, name)
-    keys = {constraint: definition for constraint, kind, definition in constraints if kind in "pu"}
+    keys = {constraint: definition for constraint, kind, definition in constraints if kind in "pux"}
     indexes = sorted(_ask(context, _INDEXES_OF, name), key=lambda row: _order(keys.get(row[0])))
     sections = {
         "Indexes:": [f'"{index}" {keys.get(index) or _index_text(text, unique)}' for index, text, unique in indexes],
@@ -347,8 +347,8 @@ def _section_lines(sections: dict[str, list[str]]) -> list[str]:
 
 
 def _order(key: str | None) -> int:
-    """The primary key comes first, then unique constraints, then indexes."""
-    return 2 if key is None else 1 if key.startswith("UNIQUE") else 0
+    """The primary key comes first, then other constraints, then indexes."""
+    return 2 if key is None else 0 if key.startswith("PRIMARY") else 1
 
 
 def _index_text(definition: str, unique: bool) -> str:

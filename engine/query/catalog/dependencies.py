@@ -49,7 +49,10 @@ def _of_relations(source: CatalogSource) -> _Edges:
         for number, column in enumerate(source.columns(name), 1):
             yield from _types(_relation(name, number), oids.type_oid(column.domain or column.type))
     for name, index in source.indexes.items():
-        if name in source.dictionary.indexes:
+        if index.exclusion is not None:
+            constraint = _address("pg_constraint", oids.constraint_oid(index.table, name))
+            yield from ((constraint, _relation(index.table), "a"), (_relation(name), constraint, "i"))
+        elif name in source.dictionary.indexes:
             yield _relation(name), _relation(index.table), "a"
     for name, sequence in source.sequences.items():
         if sequence.owned_by is not None and (table := source.tables[sequence.owned_by[0]]).has_column(

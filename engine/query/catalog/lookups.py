@@ -15,6 +15,7 @@ from exdbsql.engine.query.catalog import (
     triggers,
     types,
 )
+from exdbsql.engine.query.catalog.exclusions import exclusion_definition, exclusions
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
@@ -190,6 +191,9 @@ class Lookups:
         found = self._constraints.get(oid)
         if found is not None:
             return definitions.constraint_sql(self._source, *found, pretty)
+        for own, index, _ in exclusions(self._source):
+            if own == oid:
+                return exclusion_definition(self._source, index, pretty)
         for one in self._source.triggers:
             if one.is_constraint and oid == oids.constraint_oid(one.relation, one.name):
                 return "TRIGGER" + " DEFERRABLE" * one.is_deferrable + " INITIALLY DEFERRED" * one.is_initially_deferred

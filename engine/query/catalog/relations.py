@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
+from exdbsql.engine.query.catalog.exclusions import exclusions, operator_oids
 from exdbsql.engine.query.catalog.index_methods import class_of_part
 from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
@@ -119,7 +120,8 @@ def _indexes(source: CatalogSource) -> Rows:
             indexrelid=class_oid(name), indrelid=class_oid(table.name), indnatts=len(types) + len(index.include),
             indnkeyatts=len(types), indisunique=index.unique, indnullsnotdistinct=index.nulls_not_distinct,
             indisprimary=key is not None and key == table.declared_primary_key,
-            indimmediate=key is None or not key.deferrable, indisvalid=True, indisready=True, indislive=True,
+            indisexclusion=index.exclusion is not None, indimmediate=not (key or index.as_key()).deferrable,
+            indisvalid=True, indisready=True, indislive=True,
             indkey=_numbers(table, index.column_names + index.include),
             indcollation=array(map(_collation, _index_columns(source, index)[: len(types)])),
             indclass=array(map(partial(class_of_part, index), index.columns, types)),
@@ -157,6 +159,13 @@ def _constraints(source: CatalogSource) -> Rows:
                 contype="t", conrelid=class_oid(trigger.relation), condeferrable=trigger.is_deferrable,
                 condeferred=trigger.is_initially_deferred, connoinherit=True,
             )  # fmt: skip
+    for oid, excluding, exclusion in exclusions(source):
+        yield _constraint_row(source, oid, excluding.table, excluding.name) | row(
+            contype="x", conrelid=class_oid(excluding.table), conindid=class_oid(excluding.name), connoinherit=True,
+            condeferrable=exclusion.deferrable, condeferred=exclusion.initially_deferred,
+            conkey=_numbers(source.tables[excluding.table], excluding.column_names),
+            conexclop=array(operator_oids(source, excluding, exclusion)),
+        )  # fmt: skip
     for oid, table, one in constraints(source):
         common = _constraint_row(source, oid, table.name, one.name) | row(conrelid=class_oid(table.name))
         if isinstance(one, Check):

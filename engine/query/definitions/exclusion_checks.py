@@ -6,6 +6,7 @@ from exdbsql.engine.mvcc.index_methods import find_class, missing_class
 from exdbsql.engine.query.binder.definitions import ROW_REL, new_expression
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Exclusion, IndexColumn, IndexDef
@@ -53,7 +54,9 @@ def _family(index: IndexDef, part: IndexColumn, kind: SqlType, dictionary: Dicti
     """The name of a part's operator class, and the operators that the constraint may use."""
     if index.method in ("btree", "hash"):
         return part.operator_class or f"{kind.name}_ops", ("=",)
-    found = find_class(index.method, part.operator_class, kind)
+    database = None if dictionary.tables[index.table].is_temporary else split_name(index.table)[0]
+    installed = [bare_name(name) for name in dictionary.extensions if database in (None, split_name(name)[0])]
+    found = find_class(index.method, part.operator_class, kind, installed)
     if found is None:
         raise missing_class(index.method, part.operator_class, kind)
     if not (found.excludes and kind.has_order):
