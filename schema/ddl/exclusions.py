@@ -8,7 +8,7 @@ from exdbsql.schema.ddl.indexes import read_index_column, read_index_method
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.ddl.storage import accept_tablespace, read_parameters
 from exdbsql.schema.model.expressions import check_expression
-from exdbsql.schema.model.table import Exclusion, IndexDef
+from exdbsql.schema.model.table import Exclusion, IndexColumn, IndexDef
 from exdbsql.schema.types.token_reader import TokenReader
 
 
@@ -27,7 +27,8 @@ def read_exclusion(reader: TokenReader, draft: TableDraft) -> IndexDef:
     name = read_constraint_name(reader, draft)
     reader.expect("exclude")
     method = read_index_method(reader, unique=False) if reader.accept("using") else "btree"
-    columns, operators = [], []
+    columns: list[IndexColumn] = []
+    operators: list[str] = []
     reader.expect_symbol("(")
     while not columns or reader.accept_symbol(","):
         columns.append(read_index_column(reader, draft.name, []))

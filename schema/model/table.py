@@ -207,7 +207,7 @@ class IndexDef:
     @property
     def is_plain(self) -> bool:
         """Whether the index is not a partial index, an expression index or an EXCLUDE constraint."""
-        return self.where is self.exclusion is None and all(column.expression is None for column in self.columns)
+        return not self.exclusion and self.where is None and all(column.expression is None for column in self.columns)
 
     @property
     def column_names(self) -> tuple[str, ...]:
