@@ -3,7 +3,7 @@
 A search holds a mutex and sees the newest values. Their rows are found through the buckets, as in any index.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
@@ -11,6 +11,7 @@ from exdbsql.engine.mvcc.disposal import LARGE
 from exdbsql.engine.mvcc.entries import ColumnEntries, keys_of_bucket
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.operator_classes import OperatorClass, Term
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.model.table import IndexDef
@@ -41,10 +42,18 @@ class SearchedEntries:
         clashes = ((value, other) for value, key in pairs for other, found in self.conflicting(value) if found != key)
         return next(clashes, None)
 
-    def overlapping(self, group: Any, span: Span) -> list[Any]:
-        """See `ConflictSet.overlapping`."""
-        with self._mutex:
-            return self._values.overlapping(group, span)
+    def overlapping(self, groups: list[Any] | None, span: Span, most: int) -> list[Key] | None:
+        """Return the keys whose spans overlap a span, in some groups or in all. None if there are more than `most`."""
+        found: list[Any] = []
+        if groups is None:
+            with self._mutex:
+                groups = self._values.groups(most)
+        for group in groups or ():
+            with self._mutex:
+                found += self._values.overlapping(group, span)
+        if groups is None or len(found) > most:
+            return None
+        return [key for value in found for key in keys_of_bucket(self.buckets.get(value))]
 
     def containers(self) -> list[Any]:
         """Return the large containers."""
@@ -104,16 +113,31 @@ class ExclusionIndex(ComputedIndex):
         exclusion: the operators and the timing.
         key: the name and the timing, as SET CONSTRAINTS knows those of a unique key.
         comparison: applies the operators to index values.
+        classes: for each key part, the operators of a query that the entries serve. A search holds its operand.
     """
 
-    __slots__ = ("comparison", "exclusion", "key")
+    __slots__ = ("classes", "comparison", "exclusion", "key")
 
     def __init__(self, store: "TableStore", definition: IndexDef, compile: Callable[[], IndexFunction]) -> None:
         assert definition.exclusion is not None
         self.exclusion = definition.exclusion
         self.key = definition.as_key()
         self.comparison = Comparison(definition.exclusion.operators)
+        self.classes = [
+            OperatorClass("", "", "", searches=dict.fromkeys(self._served(at), Term))
+            for at in range(len(definition.columns))
+        ]
         super().__init__(store, definition, compile)
+
+    def _served(self, at: int) -> tuple[str, ...]:
+        comparison = self.comparison
+        return ("=",) if at in comparison.equal else ("&&", "@>") if at == comparison.leading else ()
+
+    def serves(self, parts: Container[int]) -> bool:
+        """Whether a search with conditions on these key parts finds all matches. It finds no row with a NULL part."""
+        return self.comparison.leading in parts and all(
+            at in parts or not may_be_null for at, may_be_null in enumerate(self.order.may_be_null)
+        )
 
     def new_entries(self, *, is_ordered: bool) -> ColumnEntries | GroupedEntries:
         """Return an empty container for entries of this index."""

@@ -13,7 +13,7 @@ suits most values, but not all.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Any, Final
@@ -21,6 +21,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.inverted_index import COMPANION, InvertedIndex
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
@@ -87,12 +88,19 @@ class DatabaseStatistics:
         """The inverted indexes of a table, with the operator class of each key part."""
         dictionary, found = self.database.dictionary, []
         for index in self.database.tables[name].indexes.values():
-            if isinstance(index, InvertedIndex) and index.name.removesuffix(COMPANION) in dictionary.indexes:
+            is_searched = isinstance(index, ExclusionIndex) and index.comparison.overlaps or index.is_inverted
+            if is_searched and index.name.removesuffix(COMPANION) in dictionary.indexes:
+                assert isinstance(index, InvertedIndex | ExclusionIndex)
                 definition = IndexDef(index.name, name, index.definition, where=index.where)
                 if index.bound is None:
                     index.bound = bound_index(dictionary.tables[name], definition, dictionary)
                 found.append((definition, index.bound, index.classes))
         return found
+
+    def serves(self, name: str, index: str, parts: Container[int]) -> bool:
+        """Whether conditions on these key parts suffice for a search in one of the `inverted_indexes`."""
+        found = self.database.tables[name].indexes[index]
+        return not isinstance(found, ExclusionIndex) or found.serves(parts)
 
     def entries(self, name: str, index: str) -> float:
         """Estimate the distinct keys of an index. The estimate for a small table allows for growth."""

@@ -4,12 +4,14 @@ from collections.abc import Iterable, Sequence
 from sys import maxsize
 from typing import Final, TypeAlias
 
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
 from exdbsql.engine.mvcc.term_search import Condition, find
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.txn.exclusions import overlapping_keys
 from exdbsql.engine.txn.overlay import Overlay
 
-Branch: TypeAlias = tuple[InvertedIndex, Sequence[Condition]]
+Branch: TypeAlias = tuple[InvertedIndex | ExclusionIndex, Sequence[Condition]]
 """The rows that match all conditions in one index. A search is the union of its branches."""
 
 _FEW_WRITES: Final = 8
@@ -19,6 +21,11 @@ def candidates(branches: Iterable[Branch], snapshot: int, overlay: Overlay | Non
     """Return distinct keys that include those of all visible matches, or None if an index may have more than `most`."""
     found: list[Key] = []
     for index, conditions in branches:
+        if isinstance(index, ExclusionIndex):
+            if (keys := overlapping_keys(index, conditions, snapshot, overlay, most)) is None:
+                return None
+            found = list(dict.fromkeys(found + keys))
+            continue
         keys = find(index.postings, conditions, most)
         if keys is None:
             return None

@@ -72,6 +72,10 @@ class Inet:
             return f"::{'ffff:' if high else ''}{IPv4Address(low)}"
         return str(IPv6Address(self.address))
 
+    def span(self) -> tuple[tuple[object, ...], tuple[object, ...]]:
+        """The addresses of its network (:class:`~exdbsql.schema.values.spans.Spanning`)."""
+        return (1, (self.width, self.network), 0), (1, (self.width, self.address | self.hostmask), 1)
+
     def __lt__(self, other: "Inet") -> bool:
         return self._key() < other._key() if isinstance(other, Inet) else NotImplemented
 

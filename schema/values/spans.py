@@ -15,6 +15,8 @@ from operator import itemgetter
 from typing import Any, Final, Protocol
 
 Span = tuple[Any, Any]
+"""Two *cuts*. ``(1, v, 0)`` lies just before the point v and ``(1, v, 1)`` just after it. ``(0,)`` and ``(2,)`` are the
+ends of the line."""
 
 _BLOCK_ENTRIES: Final = 256
 _first: Final = itemgetter(0)
@@ -27,7 +29,12 @@ class Spanning(Protocol):
     """A value that an exclusion constraint can compare with ``&&`` or ``-|-``."""
 
     def span(self) -> Span | None:
-        """Return the hashable and comparable positions before and after the value's points, or None if it has none."""
+        """Return the cuts before and after the value's points, or None if it has none."""
+
+
+def span_of_point(point: Any) -> Span:
+    """Return the span that has only one point."""
+    return (1, point, 0), (1, point, 1)
 
 
 def _overlaps(left: Spanning, right: Spanning) -> bool:
@@ -56,9 +63,10 @@ class Comparison:
         leading: the position of the part by which groups are ordered or hashed again, or None.
         overlaps: whether that part is compared with ``&&``.
         equal: the positions of the parts that are compared with ``=``.
+        group_of: reads the group from the parts, by their positions.
     """
 
-    __slots__ = ("_group_of", "_is_bare", "_others", "_tests", "equal", "leading", "overlaps")
+    __slots__ = ("_is_bare", "_others", "_tests", "equal", "group_of", "leading", "overlaps")
 
     def __init__(self, operators: Sequence[str]) -> None:
         self.leading = next((operators.index(one) for one in ("&&", "-|-") if one in operators), None)
@@ -67,7 +75,7 @@ class Comparison:
         self._is_bare = len(operators) == 1
         self._tests = [(at, OPERATORS[one]) for at, one in enumerate(operators)]
         self._others = [(at, test) for at, test in self._tests if at != self.leading and at not in self.equal]
-        self._group_of: Callable[[Any], Any] = itemgetter(*self.equal) if self.equal else lambda parts: None
+        self.group_of: Callable[[Any], Any] = itemgetter(*self.equal) if self.equal else lambda parts: None
 
     def place(self, value: Any) -> tuple[Any, Any] | None:
         """Return the group and the leading span of a value, or None if it conflicts with no value."""
@@ -76,9 +84,9 @@ class Comparison:
             if part is None:
                 return None
         if self.leading is None:
-            return self._group_of(parts), None
+            return self.group_of(parts), None
         span = parts[self.leading].span()
-        return None if span is None else (self._group_of(parts), span)
+        return None if span is None else (self.group_of(parts), span)
 
     def conflict(self, left: Any, right: Any) -> bool:
         """Whether two values conflict."""
@@ -151,6 +159,10 @@ class ConflictSet:
                 values.pop(value, None)
                 if not values:
                     del groups[key]
+
+    def groups(self, most: int) -> list[Any] | None:
+        """Return the groups, or None if there are more than `most`. The comparison must have ``&&``."""
+        return list(self._groups) if len(self._groups) <= most else None
 
     def overlapping(self, group: Any, span: Span) -> list[Any]:
         """Return the values of a group whose leading span overlaps a span. The comparison must have ``&&``."""

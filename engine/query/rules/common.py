@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import replace
 from typing import Any, Protocol, TypeAlias
 
@@ -31,6 +31,9 @@ class Statistics(Protocol):
 
     def inverted_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex, Sequence[OperatorClass]]]:
         """The inverted indexes of a table, with the operator class of each key part."""
+
+    def serves(self, name: str, index: str, parts: Container[int]) -> bool:
+        """Whether conditions on these key parts suffice for a search in one of the `inverted_indexes`."""
 
     def entries(self, name: str, index: str) -> float:
         """Estimate the distinct keys of an index. The estimate for a small table allows for growth."""

@@ -76,6 +76,8 @@ def _in_one_index(scan: Scan, conditions: Sequence[Expr], statistics: Statistics
         if candidate is None:
             continue
         found = {one: probe for one in conditions if (probe := _probe(one, scan.rel, candidate, classes))}
+        if not statistics.serves(scan.table, definition.name, [probe[0] for probe, _ in found.values()]):
+            continue
         # A btree index serves equalities better than its companion does.
         if any(probe[1] != "=" or not definition.name.endswith(COMPANION) for probe, _ in found.values()):
             probes, operands = zip(*found.values(), strict=True)

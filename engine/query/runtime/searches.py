@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.runtime.scans import scan_lazily
@@ -31,7 +32,7 @@ class Searcher:
         self._branches = []
         for name, probes in branches:
             index = store.indexes[name]
-            assert isinstance(index, InvertedIndex)
+            assert isinstance(index, InvertedIndex | ExclusionIndex)
             classes = index.classes
             self._branches.append(
                 (index, [(at, classes[at].searches[op], classes[at].settings.get(op)) for at, op in probes])
