@@ -2,20 +2,22 @@
 
 from collections.abc import Sequence
 
-from exdbsql.engine.mvcc.index_methods import find_class, missing_class
+from exdbsql.engine.mvcc.index_methods import column_classes, find_class, missing_class
 from exdbsql.engine.query.binder.definitions import ROW_REL, new_expression
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Exclusion, IndexColumn, IndexDef
+from exdbsql.schema.model.table import BUILT_IN_METHODS, Exclusion, IndexColumn, IndexDef
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.spans import OPERATORS
 
 
 def check_exclusion(index: IndexDef, exclusion: Exclusion, types: Sequence[SqlType], dictionary: Dictionary) -> None:
     """Raise 0A000 for the method, 42704 for a missing class, and 42883 or 42809 for an operator."""
+    if index.method not in BUILT_IN_METHODS:
+        column_classes(index, types)
     if (feature := _missing_feature(index)) is not None:
         raise NotSupportedError(f'access method "{index.method}" does not support {feature}')
     for part, kind, operator in zip(index.columns, types, exclusion.operators, strict=True):

@@ -41,6 +41,8 @@ class SimulatedHost(NodeLockHost):
 
 
 class Session:
+    space = SPACE
+
     def __init__(self, world, node, number):
         self.world, self.node, self.owner = world, node, (node.id, number + 1)
         self.incarnation = node.incarnation
@@ -67,17 +69,23 @@ class Session:
         world = self.world
         self.is_idle = not (world.faults or (world.is_strict and self.commits < TRANSACTIONS))
         if not self.is_idle:
-            self.plan = [(world.rng.choice(KEYS), world.rng.choice([SHARED, EXCLUSIVE]))] * world.rng.randrange(2)
-            self.key = world.rng.choice(KEYS)
-            self.plan.append((self.key, EXCLUSIVE))
+            self.make_plan(world.rng)
             self.later(self.step)
+
+    def make_plan(self, rng):
+        self.plan = [(rng.choice(KEYS), rng.choice([SHARED, EXCLUSIVE]))] * rng.randrange(2)
+        self.key = rng.choice(KEYS)
+        self.plan.append((self.key, EXCLUSIVE))
+
+    def excludes(self, key, mode):
+        return key in self.held and EXCLUSIVE in (mode, self.held[key])
 
     def step(self):
         if not self.plan:
             self.commit()
             return
         key, mode = self.plan.pop(0)
-        request = self.pending = LockRequest(self.owner, SPACE, {key}, mode, self.world.rng.random() < 0.9)
+        request = self.pending = LockRequest(self.owner, self.space, {key}, mode, self.world.rng.random() < 0.9)
         request.notify = partial(self.answered, key, mode)
         self.service.client.acquire(request)
         if self.world.rng.random() < 0.1:
@@ -93,7 +101,7 @@ class Session:
             self.later(self.end)
             return
         for other in self.world.live_sessions() if self.world.is_strict else ():
-            if other is not self and key in other.held and EXCLUSIVE in (mode, other.held[key]):
+            if other is not self and other.excludes(key, mode):
                 raise Violation(f"sessions {self.owner} and {other.owner} both hold key {key}")
         self.held[key] = mode
         self.snapshot = self.node.replica.core.applied
