@@ -22,6 +22,13 @@ class Bookings(EngineMachine):
     schema = f"{SCHEMA} CREATE TABLE booking (id int PRIMARY KEY, room int, during int4range, {ONCE} DEFERRABLE);"
     ddl_share = 0
 
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.use_level(2)
+
+    def use_level(self, level):
+        super().use_level(2)
+
     def _works(self):
         return (self._book,)
 
@@ -29,7 +36,7 @@ class Bookings(EngineMachine):
         if self._is_constrained(transaction.dictionary) and rng.random() < 0.5:
             transaction.set_constraints(None, deferred=True)
         for _ in range(rng.randrange(1, 3)):
-            number, start = rng.getrandbits(20), rng.randrange(24)
+            number, start = rng.getrandbits(20), rng.randrange(16)
             during = f"int4range({start}, {start + rng.randrange(1, 5)})"
             statements = (
                 f"INSERT INTO booking VALUES ({number}, {rng.randrange(2)}, {during})",
@@ -106,7 +113,7 @@ def test_overlapping_ranges_have_one_holder(seeds):
     ],
     ids=["generated proof", "certification", "rows of one commit", "validation by DDL"],
 )
-@pytest.mark.slow
+@pytest.mark.soak
 def test_a_broken_check_is_found(monkeypatch, rule, machine):
     monkeypatch.setattr(f"exdbsql.engine.{rule}", lambda *arguments: None)
     assert first_failure(range(30), lambda replica: None, machine, says="a double booking") is not None

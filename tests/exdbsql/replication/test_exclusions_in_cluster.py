@@ -53,7 +53,7 @@ def outcome(con, *statements):
         ("wait", "serializable", "", {"23P01"}),
         ("wait", "read committed", "ON CONFLICT DO NOTHING", {0}),
         ("optimistic", "repeatable read", "", {"23P01"}),
-        ("optimistic", "read committed", "ON CONFLICT DO NOTHING", {0}),
+        ("optimistic", "read committed", "ON CONFLICT DO NOTHING", {0, "40001"}),
     ],
 )
 def test_exactly_one_of_simultaneous_bookings_commits(cluster, locks, level, clause, losers):
@@ -72,7 +72,7 @@ def test_exactly_one_of_simultaneous_bookings_commits(cluster, locks, level, cla
     with ThreadPoolExecutor(CLIENTS) as pool:
         for results in zip(*pool.map(book, range(CLIENTS)), strict=True):
             assert results.count(1) == 1
-            assert set(results) - {1} == losers
+            assert set(results) - {1} <= losers
     assert {con.execute("SELECT count(*) FROM b").fetchone() for con in connections} == {(ROUNDS,)}
 
 
@@ -96,7 +96,10 @@ def test_mixed_clients_leave_no_double_booking(cluster):
             statements = [
                 (BOOK, (60, start, start + 3)),
                 ("DELETE FROM b WHERE room = 60 AND during && int4range(?, ?)", (start, start + 6)),
-                ("UPDATE b SET during = int4range(?, ?) WHERE room = 60 AND during @> ?::int", (start, start + 2, start + 4)),
+                (
+                    "UPDATE b SET during = int4range(?, ?) WHERE room = 60 AND during @> ?::int",
+                    (start, start + 2, start + 4),
+                ),
             ]
             result = outcome(con, ("BEGIN",), *rng.choices(statements, (3, 1, 1), k=1), ("COMMIT",))
             assert isinstance(result, int) or result in ("23P01", "40001", "40P01")

@@ -177,8 +177,8 @@ def test_the_first_optimistic_commit_wins(database, level, rows):
     one.execute(BOOK, (1, 1, 1, 5))
     two.executemany(BOOK, [(2, 1, 4, 8), *((200 + i, 2, i, i + 1) for i in range(rows - 1))])
     one.commit()
-    two.execute("SELECT * FROM b WHERE id = 0")
-    assert outcome(two.commit) == "23P01"
+    next_step = (two.execute, "SELECT * FROM b WHERE id = 0") if level == "read committed" else (two.commit,)
+    assert outcome(*next_step) == "23P01"
     assert one.execute("SELECT id FROM b ORDER BY id").fetchall() == [(1,), (100,)]
 
 
@@ -212,7 +212,9 @@ def test_batches_and_copy_are_checked(database):
     con.executemany(BOOK, rows)
     con.commit()
     assert outcome(con.executemany, "UPDATE b SET room = ? WHERE id = ?", [(1, i) for i in range(40)]) == 40
-    assert outcome(con.executemany, "UPDATE b SET during = ? WHERE id = ?", [("[0,1)", i) for i in range(40)]) == "23P01"
+    assert (
+        outcome(con.executemany, "UPDATE b SET during = ? WHERE id = ?", [("[0,1)", i) for i in range(40)]) == "23P01"
+    )
     con.rollback()
     with pytest.raises(exdbsql.IntegrityError) as caught:
         con.cursor().copy_expert("COPY b FROM STDIN", io.StringIO("60\t2\t[70,80)\n61\t2\t[39,41)\n"))
@@ -224,7 +226,9 @@ def test_batches_and_copy_are_checked(database):
 @pytest.mark.parametrize("condition", ["room = 1 AND during && '[8,12)'", "during @> 9 AND room = 1"])
 def test_a_query_searches_the_index_at_its_snapshot(database, condition):
     one, two = session(database, "optimistic", "repeatable read"), session(database, "optimistic")
-    two.execute("INSERT INTO b SELECT 1000 + i, i % 2, int4range(i / 2 - 900, i / 2 - 899) FROM generate_series(0, 1999) i")
+    two.execute(
+        "INSERT INTO b SELECT 1000 + i, i % 2, int4range(i / 2 - 900, i / 2 - 899) FROM generate_series(0, 1999) i"
+    )
     two.commit()
     query, scan = (f"SELECT id FROM b WHERE {text} ORDER BY id" for text in (condition, f"({condition}) IS TRUE"))
     assert "Bitmap Index Scan on once" in str(one.execute(f"EXPLAIN {query}").fetchall())
@@ -246,5 +250,5 @@ def test_rows_with_a_null_part_are_found(database):
 
 
 def test_a_distributed_table_is_refused(database):
-    statement = f"CREATE DISTRIBUTED TABLE d (id integer PRIMARY KEY, room integer, during int4range, {ONCE})"
+    statement = "CREATE DISTRIBUTED TABLE spread (id integer PRIMARY KEY, EXCLUDE (id WITH =))"
     assert outcome(session(database).execute, statement) == "0A000"
