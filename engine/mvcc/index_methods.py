@@ -40,7 +40,8 @@ def find_class(
     names = {kind.name, "anyarray" if kind.is_array else _ALSO_ACCEPTED_AS.get(kind.name)}
     if kind.definition is not None and kind.definition.layout[0] == "S" and declared and method not in ORDERED_METHODS:
         names.add("text")  # The class takes the `str` of a string type's values.
-    names |= {"anyenum"} if kind.labels is not None else set()
+    if kind.is_enum:
+        names.add("anyenum")
     found = [one for one in CLASSES if one.type in names]
     for manifest in manifests():
         if _is_from(manifest, kind):

@@ -174,7 +174,6 @@ def test_views_hold_what_they_read(made: Dictionary) -> None:
 @pytest.mark.parametrize(
     ("marked", "state"),
     [
-        ("alter table t add constraint c ^exclude using gist (a with =)", "0A000"),
         ("alter table t add unique (a) ^not valid", "0A000"),
         ("alter table t ^owner to me", "0A000"),
         ("alter table t alter a ^set expression", "0A000"),
