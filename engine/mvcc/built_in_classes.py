@@ -8,7 +8,7 @@ from collections.abc import Callable, Hashable, Iterable
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.operator_classes import OperatorClass, Search, Term, all_of, any_of
+from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Search, Term, all_of, any_of
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.jsonb import Jsonb
 
@@ -62,6 +62,11 @@ def _element_terms(array: Array) -> Iterable[Hashable]:
     return array.flat() if type(elements[0]) is Array else elements
 
 
+def _elements(array: Array) -> tuple[Search, ...]:
+    """No row matches a NULL element."""
+    return tuple([any_of(()) if element is None else Term(element) for element in array.flat()])
+
+
 def _equal_array(array: Array) -> Search:
     return all_of(Term(term) for term in _element_terms(array) if term == term)  # noqa: PLR0124 - not NaN
 
@@ -95,8 +100,8 @@ CLASSES: Final = (
         is_default=True,
         terms=_element_terms,
         searches={
-            "@>": partial(_has_all, Array.flat),
-            "&&": lambda array: any_of(map(Term, array.flat())),
+            "@>": lambda array: AtLeast(len(terms := _elements(array)), terms, True),
+            "&&": lambda array: AtLeast(1, _elements(array), True),
             "<@": lambda array: any_of(map(Term, (_EMPTY, *array.flat()))),
             "=": _equal_array,
         },

@@ -19,7 +19,7 @@ from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.index import OUTSIDE, Gone, Index, Moves
 from exdbsql.engine.mvcc.index_methods import column_classes, find_class
 from exdbsql.engine.mvcc.keys import canonical
-from exdbsql.engine.mvcc.operator_classes import OperatorClass, Term
+from exdbsql.engine.mvcc.operator_classes import OperatorClass, Term, exactly
 from exdbsql.engine.mvcc.postings import Postings
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.errors import InternalError
@@ -41,7 +41,7 @@ def _no_terms(_: Any) -> Iterable[Hashable]:
 
 
 _EQUALITY: Final = OperatorClass(
-    "", "", "", terms=lambda value: (value,), searches={"=": lambda value: Term(canonical(value))}
+    "", "", "", terms=lambda value: (value,), searches={"=": lambda value: exactly(Term(canonical(value)))}
 )
 _NOTHING: Final = OperatorClass("", "", "")
 

@@ -1,6 +1,7 @@
 """Operator classes, which tell an inverted index the terms of a value and the terms that a predicate needs.
 
-A `Search` may match more rows than its predicate, because the predicate is tested on each row that is found.
+A `Search` may match more rows than its predicate, because the predicate is tested on each row that is found. A
+class can save that test with `exactly`.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
@@ -42,10 +43,14 @@ class Overlap:
 
 @dataclass(frozen=True, slots=True)
 class AtLeast:
-    """The rows that match `count` or more of the parts. A count of 0 matches every row."""
+    """The rows that match `count` or more of the parts. A count of 0 matches every row.
+
+    A class must not nest it more than 50 deep.
+    """
 
     count: int
     parts: "tuple[Search, ...]"
+    is_exact: bool = False
 
 
 Search: TypeAlias = Term | Prefix | Overlap | AtLeast
@@ -60,6 +65,11 @@ def all_of(parts: Iterable[Search]) -> Search:
 def any_of(parts: Iterable[Search]) -> Search:
     """The rows that match some part; no row if there are no parts."""
     return AtLeast(1, tuple(parts))
+
+
+def exactly(search: Search) -> Search:
+    """Declare that every row of a whole search satisfies its predicate."""
+    return AtLeast(search.count, search.parts, True) if isinstance(search, AtLeast) else AtLeast(1, (search,), True)
 
 
 @dataclass(frozen=True, slots=True)

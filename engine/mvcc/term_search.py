@@ -1,6 +1,6 @@
 """Evaluates searches on posting lists, starting from the shortest lists.
 
-The result may have more rows than the search. The lists may change meanwhile: each is read in atomic calls only.
+The result may have more rows than the search, unless it is a `Matches`. The lists may change meanwhile: each is read in atomic calls only.
 """
 
 from bisect import bisect_right
@@ -25,35 +25,44 @@ _NO_ROWS: Final[_Node] = (0, 0, ())
 _ALL_ROWS: Final[_Node] = (maxsize, 0, ())
 _size: Final = itemgetter(0)
 
-_DEEPEST: Final = 24
 _BISECTION_COST: Final = 16
 """One bisection costs about as much as reading this many numbers of a list."""
 _FEW_ROWS: Final = 2
 _FRUITLESS_LISTS: Final = 2
 """An intersection ends after this many lists that removed few rows. Testing the predicate is then cheaper."""
+_STEPS_PER_ROW: Final = 100
+"""An intersection or a count may read this many numbers for each row that the caller accepts."""
+
+
+class Matches(list[Any]):
+    """Keys or rows that all satisfy the predicates of their search."""
+
+    __slots__ = ()
 
 
 def find(postings: Postings, conditions: Iterable[Condition], most: int) -> list[Key] | None:
-    """Return keys that include all matches of the conditions, or None if there may be more than `most`."""
-    nodes = [_resolved(postings.parts[at], search, 0) for at, search in conditions]
-    node = nodes[0] if len(nodes) == 1 else _combined(len(nodes), nodes)
-    if node is _ALL_ROWS or (node[1] <= 1 and node[0] > most):
+    """Return keys that include all matches of the conditions, or None if there may be far more than `most`."""
+    nodes, is_exact = [], True
+    for at, search in conditions:
+        nodes.append(node := _resolved(postings.parts[at], search))
+        is_exact = is_exact and type(search) is AtLeast and search.is_exact and node is not _ALL_ROWS
+    size, count, parts = node = nodes[0] if len(nodes) == 1 else _combined(len(nodes), nodes)
+    if node is _ALL_ROWS or size > (most if count <= 1 else most * _STEPS_PER_ROW):
         return None
-    return postings.keys_of(sorted(_numbers(node)) if node[1] else list(node[2]))
+    keys = postings.keys_of(sorted(_numbers(node, is_exact)) if count else list(parts))
+    return Matches(keys) if is_exact else keys
 
 
 def _leaf(found: Any) -> _Node:
     return _NO_ROWS if found is None else (1, 0, (found,)) if type(found) is int else (len(found), 0, found)
 
 
-def _resolved(part: TermLists, search: Search, depth: int) -> _Node:
+def _resolved(part: TermLists, search: Search) -> _Node:
     get = part.lists.get
     if isinstance(search, Term):
         return _leaf(get(search.term))
     if isinstance(search, AtLeast):
-        if depth > _DEEPEST:
-            return _ALL_ROWS
-        nodes = [_leaf(get(one.term)) if type(one) is Term else _resolved(part, one, depth + 1) for one in search.parts]
+        nodes = [_leaf(get(one.term)) if type(one) is Term else _resolved(part, one) for one in search.parts]
         return _combined(search.count, nodes)
     terms = part.with_prefix(search.prefix) if isinstance(search, Prefix) else part.overlapping(search.low, search.high)
     return _combined(1, list(map(_leaf, map(get, terms))))
@@ -72,48 +81,48 @@ def _combined(count: int, nodes: list[_Node]) -> _Node:
     return nodes[0] if len(nodes) == 1 else (sum(map(_size, nodes[: len(nodes) - count + 1])), count, nodes)
 
 
-def _numbers(node: _Node) -> Iterable[int]:
+def _numbers(node: _Node, is_exact: bool) -> Iterable[int]:
     """Return distinct row numbers. A match of `count` parts is in one of all but the ``count - 1`` largest."""
     _, count, parts = node
     if count == 0:
         numbers: Iterable[int] = parts
         return numbers
-    if count == 1:
-        return set().union(*map(_numbers, parts))
     if count == len(parts):
-        return _in_all(set(_numbers(parts[0])), parts[1:])
-    seeds = len(parts) - count + 1
-    hits = Counter(chain.from_iterable(map(_numbers, parts[:seeds])))
-    return _in_enough(hits, parts[seeds:], count)
+        return _in_all(set(_numbers(parts[0], is_exact)), parts[1:], is_exact)
+    seeds = [_numbers(part, is_exact) for part in parts[: len(parts) - count + 1]]
+    if count == 1:
+        return set().union(*seeds)
+    return _in_enough(Counter(chain.from_iterable(seeds)), parts[len(seeds) :], count, is_exact)
 
 
-def _in_all(found: set[int], parts: Sequence[_Node]) -> set[int]:
+def _in_all(found: set[int], parts: Sequence[_Node], is_exact: bool) -> set[int]:
     fruitless = 0
     for part in parts:
-        if (before := len(found)) <= _FEW_ROWS or fruitless == _FRUITLESS_LISTS:
+        before = len(found)
+        if not is_exact and (before <= _FEW_ROWS or fruitless == _FRUITLESS_LISTS):
             break
-        found = _within(found, part)
+        found = _within(found, part, is_exact)
         fruitless += len(found) * 8 > before * 7
     return found
 
 
-def _in_enough(hits: Counter[int], parts: Sequence[_Node], count: int) -> set[int]:
+def _in_enough(hits: Counter[int], parts: Sequence[_Node], count: int, is_exact: bool) -> set[int]:
     """Return the rows of `hits` that reach `count` with their hits in `parts`."""
     found = set(hits)
     for needed, part in enumerate(parts, count - len(parts) + 1):
-        hits.update(_within(found, part))
+        hits.update(_within(found, part, is_exact))
         if needed > 0:
             found = {number for number in found if hits[number] >= needed}
     return found
 
 
-def _within(found: set[int], node: _Node) -> set[int]:
+def _within(found: set[int], node: _Node, is_exact: bool) -> set[int]:
     """Return those of the rows that may match."""
     size, count, parts = node
     if size < len(found) * _BISECTION_COST * (len(parts) if count else 1):
-        return found.intersection(_numbers(node))
+        return found.intersection(_numbers(node, is_exact))
     if count == 0:  # One call, because a commit may shift the list between a bisection and the subscript.
         return found.intersection(map(parts.__getitem__, map(sub, map(bisect_right, repeat(parts), found), repeat(1))))
     if count == len(parts):
-        return _in_all(found, parts)
-    return _in_enough(Counter(dict.fromkeys(found, 0)), parts, count)
+        return _in_all(found, parts, is_exact)
+    return _in_enough(Counter(dict.fromkeys(found, 0)), parts, count, is_exact)

@@ -49,6 +49,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.index_conditions import is_null_value
+from exdbsql.engine.query.rules.index_searches import served_filters
 from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Sequence
@@ -127,9 +128,9 @@ def is_index_read(bound: BoundStatement) -> bool:
         match part:
             case Scan(access=SeekAccess() | RangeAccess() | ListAccess()):
                 ranges += 1
-            case Scan(access=SearchAccess(operands=operands), filters=filters):
+            case Scan(access=SearchAccess()):
                 ranges += 1
-                served = tuple(one for one in filters if not set(operands).isdisjoint(walk(one)))
+                served = served_filters(part)
                 searched = {one.name for one in walk(served) if isinstance(one, Call) and gives_the_same(one)}
             case Scan(access=PointAccess()) | Join():
                 pass

@@ -18,7 +18,10 @@ _FEW_WRITES: Final = 8
 
 
 def candidates(branches: Iterable[Branch], snapshot: int, overlay: Overlay | None, most: int) -> list[Key] | None:
-    """Return distinct keys that include those of all visible matches, or None if an index may have more than `most`."""
+    """Return distinct keys that include those of all visible matches, or None if an index may have more than `most`.
+
+    The result is `Matches` only if the transaction sees the committed entries.
+    """
     found: list[Key] = []
     for index, conditions in branches:
         if isinstance(index, ExclusionIndex):
@@ -29,13 +32,12 @@ def candidates(branches: Iterable[Branch], snapshot: int, overlay: Overlay | Non
         keys = find(index.postings, conditions, most)
         if keys is None:
             return None
-        size = len(keys)
         if overlay is not None:
             own = None if len(overlay.writes) <= _FEW_WRITES else find(overlay.entries(index), conditions, maxsize)
             keys += overlay.writes if own is None else own
         if index.store.changed_at > snapshot:
             keys += index.changed_keys(snapshot)
-        elif not found and len(keys) == size:
+        elif not found and overlay is None:
             found = keys
             continue
         found = list(dict.fromkeys(found + keys))

@@ -247,7 +247,9 @@ class Reads:
         if keys is None:
             return None
         rows = Reads.get_each(self, store, keys)
-        return [item for item in zip(keys, rows, strict=True) if item[1]] if with_keys else list(filter(None, rows))
+        if with_keys:
+            return [item for item in zip(keys, rows, strict=True) if item[1]]
+        return type(keys)(filter(None, rows))
 
     def range(
         self,

@@ -34,4 +34,7 @@ def array_conversions(name: str, element: Conversions, *, lists_are_elements: bo
     def parse(text: str) -> Array:
         return parse_array(text, element.parse)
 
-    return Conversions(None, None, coerce, parse, lambda value: format_array(value, element.format))
+    guard = None
+    if element.guard is not None and element.exact in (str, int):
+        guard = f"type({{v}}) is Array and all([{element.guard.format(v='element')} for element in {{v}}.elements])"
+    return Conversions(None, guard, coerce, parse, lambda value: format_array(value, element.format))

@@ -10,6 +10,7 @@ dimensions. The lower bound is always 1.
 
 from collections.abc import Iterable, Iterator, Sequence
 from functools import total_ordering
+from itertools import chain
 from typing import Any, Final, overload
 
 from exdbsql.schema import sqlstate
@@ -60,11 +61,12 @@ class Array(Sequence[Any]):
 
     def flat(self) -> Iterator[Any]:
         """All scalar elements in row-major order."""
-        for element in self._elements:
-            if isinstance(element, Array):
-                yield from element.flat()
-            else:
-                yield element
+        elements = self._elements
+        return (
+            chain.from_iterable(map(Array.flat, elements))
+            if elements and type(elements[0]) is Array
+            else iter(elements)
+        )
 
     @overload
     def __getitem__(self, index: int) -> Any: ...
@@ -114,7 +116,7 @@ def element_order(element: Any) -> tuple[Any, ...]:
 
 def _checked(elements: tuple[Any, ...]) -> tuple[Any, ...]:
     """The elements, if they are all values, or all arrays of the same shape."""
-    if not any(isinstance(element, Array) for element in elements):
+    if Array not in map(type, elements):
         return elements
     shapes = {element.dimensions if isinstance(element, Array) else None for element in elements}
     if len(shapes) > 1 or None in shapes:

@@ -25,6 +25,7 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
+_BARE_WORDS = re.compile(r'\{[^{},"\\\s]++(?:,[^{},"\\\s]++)*+\}')
 _BOUNDS = re.compile(r"\s*((?:\[\s*(?:[+-]?\d{1,99}\s*:)?\s*[+-]?\d{1,99}\s*\]\s*)+)=", re.ASCII)
 _BOUND = re.compile(r"\[\s*(?:([+-]?\d+)\s*:)?\s*([+-]?\d+)\s*\]")
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
@@ -33,6 +34,8 @@ _MUST_QUOTE = re.compile(r'[{},"\\ \t\n\r\v\f]|\Anull\Z|\A\Z', re.IGNORECASE)
 
 def parse_array(text: str, parse_element: Callable[[str], Any]) -> Array:
     """The array that `text` means. Raises DataError 22P02 for what is none, and what `parse_element` raises."""
+    if _BARE_WORDS.fullmatch(text) and "null" not in text.lower():
+        return Array.of_elements(tuple(map(parse_element, text[1:-1].split(","))))
     body, dimensions = _without_bounds(text)
     reader = _Reader(body, text, parse_element)
     made = reader.whole()

@@ -20,6 +20,7 @@ from exdbsql.engine.query.ir.plan import (
     Project,
     RangeAccess,
     Scan,
+    SearchAccess,
     SeekAccess,
     Sort,
     walk,
@@ -36,6 +37,8 @@ class BriefScanCompiler(ShortScanCompiler):
 
     def clauses(self, plan: Scan, frame: Frame) -> list[str]:
         """The clauses of a scan."""
+        if isinstance(plan.access, SearchAccess):
+            raise NotShort
         if isinstance(plan.access, (PointAccess, ListAccess)):
             return ScanCompiler.clauses(self, plan, frame)
         return super().clauses(plan, frame)
@@ -55,7 +58,7 @@ def _is_bounded(part: Any) -> bool:
         case Scan(access=ListAccess(index=None, key=(_,))):
             return True
         case Scan():
-            return isinstance(part.access, (PointAccess, SeekAccess, RangeAccess)) and not part.keyed
+            return isinstance(part.access, (PointAccess, SeekAccess, RangeAccess, SearchAccess)) and not part.keyed
         case Join():
             return part.kind != "full" and isinstance(part.right, Scan) and isinstance(part.right.access, PointAccess)
         case Limit():

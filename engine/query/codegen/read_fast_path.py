@@ -1,4 +1,4 @@
-"""Generates the fast path for small reads: rows by key, by index value or from short index ranges.
+"""Generates the fast path for small reads: rows by key, by index value, from short index ranges or selective searches.
 
 Parameter binding and transaction setup dominate the cost of such a query. The fast path replaces them with one
 function. None selects the general path, which also reports all errors.
@@ -23,6 +23,7 @@ from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_harm
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler
+from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Column, Exists, Expr, Param, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
     Plan,
@@ -32,9 +33,12 @@ from exdbsql.engine.query.ir.plan import (
     SeekAccess,
     walk,
 )
+from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.rules.index_searches import served_filters
 from exdbsql.engine.query.runtime.scans import ROW_ERRORS
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
 from exdbsql.schema.syntax.parse import Placeholders
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 _ACCEPTED: Final = (*HARMLESS, Case, Coalesce, Exists, ScalarSubquery)
 
@@ -54,7 +58,10 @@ def compile_read(
         database: the one that it reads.
     """
     tests = [guard_of(slot, f"p{literals + i}") for i, slot in enumerate(slots[literals:])]
-    if plan is None or None in tests or not reads_few_rows(plan) or not all(map(_is_accepted, walk(plan))):
+    if plan is None or None in tests or not reads_few_rows(plan):
+        return None
+    searching = [part for scan in walk(plan) if isinstance(scan, Scan) for part in walk(served_filters(scan))]
+    if not all(_is_accepted(part) or (part in searching and _needs_no_context(part)) for part in walk(plan)):
         return None
     if not any(isinstance(node, Scan) for node in walk(plan)):
         return None
@@ -75,6 +82,20 @@ def _is_accepted(part: Any) -> bool:
     if isinstance(part, Call):
         return part.template == "{0}" or (part.known_type.is_integer and is_harmless(part))
     return isinstance(part, _ACCEPTED) or not isinstance(part, Expr)
+
+
+def _needs_no_context(part: Any) -> bool:
+    """Whether a call in a search uses no session, date style, decimal context or regular expression."""
+    if not isinstance(part, Call) or part.volatility != "immutable" or "txn" in part.template:
+        return False
+    if part.name in ("~", "~*") or not gives_the_same(part):
+        return False
+    kinds = [kind.element or kind for kind in (part.type, *(arg.type for arg in part.args)) if kind is not None]
+    is_plain = [kind.is_text or kind.is_integer or kind.is_json or kind == BOOLEAN for kind in kinds]
+    if not is_plain[0] and not is_extension_type(kinds[0]):
+        return False
+    prints = part.name == "cast" or (is_plain[0] and kinds[0] != BOOLEAN)
+    return all(plain or (not prints and is_extension_type(kind)) for plain, kind in zip(is_plain, kinds, strict=True))
 
 
 def _query_lines(plan: Plan, module: Module) -> list[str]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.mvcc.term_search import Matches
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.module import Frame, Module
@@ -98,6 +99,8 @@ class ScanCompiler:
             return self._keyed(plan, frame)
         elif isinstance(access, PointAccess):
             return self._by_key(plan, access, frame)
+        elif isinstance(access, SearchAccess):
+            return self._searched(plan, access, self._found(plan, frame, demand, items=False), frame)
         elif access is not None:
             found = self._found(plan, frame, demand, items=False)
         elif demand.count and frame is self.module.root and self.module.reader == "txn":
@@ -181,6 +184,19 @@ class ScanCompiler:
             store = self.module.store(table)
             self.module.hoisted[key] = self.module.root.assign(f"rows_{table}", f"{self.module.reader}.scan({store})")
         return self.module.hoisted[key]
+
+    def _searched(self, plan: Scan, access: SearchAccess, rows: str, frame: Frame) -> list[str]:
+        """The clauses over the result of a search. An exact result needs only the filters that the search ignores."""
+        found, is_exact = self.module.name("found"), self.module.name("is_exact")
+        loops = [
+            f"for {found} in ({rows},)",
+            f"for {is_exact} in (type({found}) is {self.module.bind('Matches', Matches)},)",
+            f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {found}",
+        ]
+        true = self.streams.expressions(frame).true
+        return loops + [
+            f"if {is_exact} or ({true(one)})" if one in access.implied else f"if {true(one)}" for one in plan.filters
+        ]
 
     def _by_key(self, plan: Scan, access: PointAccess, frame: Frame) -> list[str]:
         compiler = self.streams.expressions(frame)

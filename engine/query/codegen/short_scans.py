@@ -9,7 +9,8 @@ from typing import Any
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
-from exdbsql.engine.query.ir.plan import Plan, PointAccess, RangeAccess, Scan, SeekAccess, used_rels
+from exdbsql.engine.query.ir.plan import Plan, PointAccess, RangeAccess, Scan, SearchAccess, SeekAccess, used_rels
+from exdbsql.engine.query.runtime.searches import Searcher
 from exdbsql.engine.txn.short_scan import SHORT_RANGE, count_short, read_short, row_getter, seek_short
 
 
@@ -35,6 +36,8 @@ class ShortScanCompiler(ScanCompiler):
             key = self.streams.iterable(key_of(plan.access.key, self.streams.expressions(frame)), plan.access, frame)
             row = self.streams.variable(plan.rel, plan.alias, frame)
             loop = [f"for {row} in ({get}({key}),)", f"if {row} is not None"]
+        elif isinstance(plan.access, SearchAccess):
+            return self._searched(plan, plan.access, self._search(plan, plan.access, frame), frame)
         else:
             rows = self._read(plan, frame)
             loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
@@ -48,6 +51,15 @@ class ShortScanCompiler(ScanCompiler):
             if value.isalnum()
             else call
         )
+
+    def _search(self, plan: Scan, access: SearchAccess, frame: Frame) -> str:
+        if used_rels(access) or frame.lines is not self.module.root.lines:
+            raise NotShort
+        search = Searcher(self.module.database.table(plan.table), access.branches, False, False).few_rows
+        operands = ", ".join(map(self.streams.expressions(frame).value, access.operands))
+        rows = frame.assign("rows", f"{self.module.bind('search', search)}(snapshot, own, {operands})")
+        self._give_up_if([f"{rows} is None"], frame)
+        return rows
 
     def _read(self, plan: Scan, frame: Frame) -> str:
         demand, access, bind = self._take_demand(plan), plan.access, self.module.bind

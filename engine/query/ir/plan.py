@@ -97,11 +97,12 @@ class SearchAccess:
     """At least the rows that match all probes of some branch. The scan's filters decide.
 
     A branch is an inverted index with its probes. A probe is the position of a key part and an operator of its class.
-    `operands` has one value for each probe.
+    `operands` has one value for each probe. `implied` has the filters that hold for the rows of an exact search.
     """
 
     branches: tuple[tuple[str, tuple[tuple[int, str], ...]], ...]
     operands: tuple[Expr, ...]
+    implied: tuple[object, ...] = ()
 
 
 Access = PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess | SearchAccess

@@ -13,7 +13,7 @@ from typing import Final
 from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, Logical, conjuncts
-from exdbsql.engine.query.ir.plan import Scan, SearchAccess, used_rels
+from exdbsql.engine.query.ir.plan import Scan, SearchAccess, used_rels, walk
 from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.library.similar_patterns import like_escape
 from exdbsql.engine.query.rules.candidate_indexes import Candidate, computed_candidate
@@ -58,6 +58,12 @@ def is_searchable(scan: Scan, condition: Expr, statistics: Statistics) -> bool:
     )
 
 
+def served_filters(scan: Scan) -> tuple[Expr, ...]:
+    """The filters of a scan that its search serves, if it has one."""
+    operands = set(scan.access.operands) if isinstance(scan.access, SearchAccess) else None
+    return tuple(one for one in scan.filters if operands and not operands.isdisjoint(walk(one)))
+
+
 def _union(scan: Scan, condition: Logical, statistics: Statistics) -> list[IndexSearch]:
     parts = []
     for operand in condition.args:
@@ -81,7 +87,9 @@ def _in_one_index(scan: Scan, conditions: Sequence[Expr], statistics: Statistics
         # A btree index serves equalities better than its companion does.
         if any(probe[1] != "=" or not definition.name.endswith(COMPANION) for probe, _ in found.values()):
             probes, operands = zip(*found.values(), strict=True)
-            yield IndexSearch(SearchAccess(((definition.name, probes),), operands), tuple(found), candidate)
+            yield IndexSearch(
+                SearchAccess(((definition.name, probes),), operands, tuple(found)), tuple(found), candidate
+            )
 
 
 def _probe(

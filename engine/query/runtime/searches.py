@@ -1,14 +1,15 @@
 """Runs the search of a scan in inverted indexes."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.runtime.scans import scan_lazily
-from exdbsql.engine.txn.inverted_scan import Branch
+from exdbsql.engine.txn.inverted_scan import Branch, candidates
 from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.short_scan import SHORT_RANGE
 
 _FEW_ROWS: Final = 1000
 _SHARE: Final = 2
@@ -38,9 +39,8 @@ class Searcher:
                 (index, [(at, classes[at].searches[op], classes[at].settings.get(op)) for at, op in probes])
             )
 
-    def rows(self, reader: Reads, txn: Any, *operands: Any) -> Iterable[Any]:
-        """Return rows, or items, that include all matches. `txn` supplies the settings."""
-        store, given = self._store, iter(operands)
+    def _searches(self, txn: Any, operands: Sequence[Any]) -> list[Branch]:
+        given = iter(operands)
         branches: list[Branch] = []
         for index, probes in self._branches:
             conditions = [
@@ -50,6 +50,22 @@ class Searcher:
             ]
             if len(conditions) == len(probes):
                 branches.append((index, conditions))
+        return branches
+
+    def few_rows(self, snapshot: int, own: Container[TableStore], *operands: Any) -> list[Any] | None:
+        """Like `rows`, for the short form of a query. None if it has many rows, own writes or a newer commit."""
+        store = self._store
+        if store in own or store.changed_at > snapshot:
+            return None
+        keys = candidates(self._searches(None, operands), snapshot, None, SHORT_RANGE)
+        if keys is None or len(keys) > SHORT_RANGE:
+            return None
+        rows = type(keys)(filter(None, map(store.rows.get, keys)))
+        return rows if store.changed_at <= snapshot else None
+
+    def rows(self, reader: Reads, txn: Any, *operands: Any) -> Iterable[Any]:
+        """Return rows, or items, that include all matches. `txn` supplies the settings."""
+        store, branches = self._store, self._searches(txn, operands)
         most = _FEW_ROWS + len(store.rows) // (_SHARE_UNDER_LIMIT if self._is_limited else _SHARE)
         found = reader.search(store, branches, most, self._with_keys)
         if found is not None:

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Prefix, Search, Term, all_of, any_of
-from exdbsql.extensions.text_search.tsquery import NOT, OR, Operand, TsQuery
+from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Prefix, Search, Term, all_of, any_of, exactly
+from exdbsql.extensions.text_search.tsquery import AND, NOT, OR, Operand, TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
 
 _MAX_DEPTH: Final = 32
@@ -35,11 +35,20 @@ def _search(query: TsQuery) -> Search:
     return _closed(*stack[0]) if stack else any_of(())
 
 
+def _search_rows(query: TsQuery) -> Search:
+    """Like `_search`. Lexemes alone decide a query without weights, phrases and negations."""
+    nodes = query.nodes
+    is_exact = len(nodes) < 2 * _MAX_DEPTH and all(
+        node.lexeme and not node.weights if isinstance(node, Operand) else node in (AND, OR) for node in nodes
+    )
+    return exactly(_search(query)) if is_exact else _search(query)
+
+
 def _lexemes(query: TsQuery) -> set[str]:
     return {operand.lexeme for operand in query.operands().values()}
 
 
-_SEARCHES: Final = {"@@": _search, "@@@": _search}
+_SEARCHES: Final = {"@@": _search_rows, "@@@": _search_rows}
 OPERATOR_CLASSES: Final = (
     OperatorClass("tsvector_ops", "gin", "tsvector", True, TsVector.lexemes, _SEARCHES),
     OperatorClass("tsvector_ops", "gist", "tsvector", True, TsVector.lexemes, _SEARCHES),
