@@ -87,7 +87,9 @@ def compare(dsn: str, count: int, dimensions: int, rounds: int) -> Iterator[str]
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("dsn", help=f"a PostgreSQL database with pgvector, in which the table {TABLE} is made and dropped")
+    parser.add_argument(
+        "dsn", help=f"a PostgreSQL database with pgvector, in which the table {TABLE} is made and dropped"
+    )
     parser.add_argument("--rows", type=int, default=100_000)
     parser.add_argument("--dimensions", type=int, default=384)
     parser.add_argument("--rounds", type=int, default=21, help="searches of each kind on each server")

@@ -13,6 +13,7 @@ from typing import Any, Final
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
+from exdbsql.engine.query.rules.nearest import threshold_of
 
 MOST_COLUMNS: Final = 4
 """With more columns a loop over the rows is as good."""
@@ -36,7 +37,7 @@ def column_scan(plan: Plan, wanted: Sequence[Any], most: int = MOST_COLUMNS) -> 
 
     That is, with more than `most` columns.
     """
-    if not isinstance(plan, Scan) or plan.access is not None or plan.keyed:
+    if not isinstance(plan, Scan) or plan.access is not None or plan.keyed or threshold_of(plan):
         return None
     parts = [*walk(plan.filters), *walk(tuple(wanted))]
     if any(isinstance(part, Plan) and plan.rel in used_rels(part) for part in parts):

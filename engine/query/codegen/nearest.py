@@ -1,4 +1,4 @@
-"""Generates the input of a top-N sort that a batch form narrows (:mod:`exdbsql.engine.query.rules.nearest`)."""
+"""Generates the calls of batch forms for top-N sorts and for filters (:mod:`exdbsql.engine.query.rules.nearest`)."""
 
 from __future__ import annotations
 
@@ -7,45 +7,66 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.module import Frame
+from exdbsql.engine.query.codegen.scans import ScanCompiler
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr
-from exdbsql.engine.query.ir.plan import Project, Scan, Sort, provided_rels, used_rels, walk
-from exdbsql.engine.query.rules.nearest import Nearest
+from exdbsql.engine.query.ir.plan import Plan, Project, Scan, Sort, provided_rels, used_rels, walk
+from exdbsql.engine.query.rules.nearest import BatchUse, nearest_of, threshold_of
 from exdbsql.engine.query.runtime.batch_forms import BatchSearch
 
 if TYPE_CHECKING:
-    from exdbsql.engine.query.codegen.rows import RowsCompiler
+    from exdbsql.engine.query.codegen.streams import StreamCompiler
 
 
-def candidate_rows(compiler: RowsCompiler, sort: Sort, found: Nearest, count: str, frame: Frame) -> str:
-    """Return the source of a list of the sort's input rows that includes the first `count`."""
-    project, streams, module = sort.child, compiler.streams, compiler.module
-    assert isinstance(project, Project)
-    source = project.child
-    if isinstance(source, Scan):
-        source = replace(source, filters=tuple(one for one in source.filters if one not in found.tests))
+def nearest_clauses(streams: StreamCompiler, sort: Sort, count: str, frame: Frame) -> list[str]:
+    """The loop over input rows of a sort that include the first `count`. Empty if no batch form serves the sort."""
+    found = nearest_of(sort)
+    if found is None or _is_short(streams):
+        return []
+    assert isinstance(sort.child, Project)
+    source = sort.child.child
     streams.scans.ignore_order(source)
+    search = _search(streams, source, found, frame)
+    candidates = frame.assign("candidates", f"{search}.nearest({count}, {sort.keys[0].descending})")
+    return [f"for {streams.pattern(source, frame)} in {candidates}"]
+
+
+def threshold_clauses(streams: StreamCompiler, scan: Scan, frame: Frame) -> list[str]:
+    """The clauses of a scan. Empty if no batch form serves one of its filters."""
+    found = threshold_of(scan)
+    if found is None or _is_short(streams):
+        return []
+    others = replace(scan, filters=tuple(one for one in scan.filters if one is not found.criterion))
+    search, row = _search(streams, others, found, frame), frame.env[scan.rel]
+    test = f"lambda {row}: ({streams.expressions(frame).true(found.criterion)})"
+    return [f"for {row} in {frame.assign('passing', f'{search}.passing({test})')}"]
+
+
+def _is_short(streams: StreamCompiler) -> bool:
+    """A short form has no transaction, and reads few rows."""
+    return type(streams.scans) is not ScanCompiler
+
+
+def _search(streams: StreamCompiler, source: Plan, found: BatchUse, frame: Frame) -> str:
+    """Source of the `BatchSearch` over the rows of a stream."""
+    module = streams.module
     clauses, pattern = streams.stream(source, frame, once=True), streams.pattern(source, frame)
     members = clauses[0].removeprefix(f"for {pattern} in ")
     if not (len(clauses) == 1 and members in module.hoisted.values()):
         members = frame.assign("members", f"[({pattern}) {streams.joined(clauses)}]")
     rels, rel, value = sorted(provided_rels(source)), found.scan.rel, streams.expressions(frame).value
-    position = rels.index(rel) if len(rels) > 1 else None
-    search = BatchSearch(found.form, module.database.table(found.scan.table), _identity(found.value), position)
     numbers: list[Expr] = []
-    key, *tests = (_criterion(one, found, numbers) for one in (project.exprs[sort.keys[0].index], *found.tests))
-    variables = "".join(f", c{at}" for at in range(len(numbers)))
+    criterion = _criterion(found.criterion, found, numbers)
     arguments = (
-        f"txn, {members}, {count}",
+        f"txn, {module.bind('form', found.form)}, {module.store(found.scan.table)}",
+        f"{members}, {rels.index(rel) if len(rels) > 1 else None}, {module.bind('expression', _identity(found.value))}",
         f"lambda {frame.env[rel]}: ({value(found.value)})",
         f"lambda: ({', '.join(map(value, (found.operand, *numbers)))},)",
-        f"lambda d{variables}: ({'-' * sort.keys[0].descending}{key}, {', '.join(tests)})",
+        f"lambda d{''.join(f', c{at}' for at in range(len(numbers)))}: {criterion}",
     )
-    candidates = frame.assign("candidates", f"{module.bind('search', search)}.narrowed({', '.join(arguments)})")
-    loop = [f"for {pattern} in {candidates}", *streams.conditions(found.tests, frame)]
-    return f"[{compiler.tuple_of(project.exprs, frame)} {streams.joined(loop)}]"
+    return f"{module.bind('BatchSearch', BatchSearch)}({', '.join(arguments)})"
 
 
-def _criterion(expr: Expr, found: Nearest, numbers: list[Expr]) -> str:
+def _criterion(expr: Expr, found: BatchUse, numbers: list[Expr]) -> str:
     """Source of an expression over the distance ``d``. Its fixed parts are appended to `numbers`."""
     if expr == found.distance:
         return "d"

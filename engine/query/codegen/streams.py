@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists
+from exdbsql.engine.query.codegen.nearest import threshold_clauses
 from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
 from exdbsql.engine.query.codegen.sets import SetCompiler
 from exdbsql.engine.query.codegen.windows import WindowCompiler
@@ -62,7 +63,7 @@ class StreamCompiler:
         """The clauses of a stream node; `once` promises that they run once for each run of the lines of `frame`."""
         match plan:
             case Scan():
-                return self.scans.clauses(plan, frame)
+                return threshold_clauses(self, plan, frame) or self.scans.clauses(plan, frame)
             case OneRow():
                 return []
             case Filter():

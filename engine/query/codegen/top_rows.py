@@ -5,13 +5,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.module import Frame
-from exdbsql.engine.query.codegen.nearest import candidate_rows
-from exdbsql.engine.query.codegen.scans import ScanCompiler
+from exdbsql.engine.query.codegen.nearest import nearest_clauses
 from exdbsql.engine.query.ir.expressions import Column
 from exdbsql.engine.query.ir.plan import PointAccess, Project, Scan, Sort, walk
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.index_order import leading_scan
-from exdbsql.engine.query.rules.nearest import nearest_of
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -19,11 +17,11 @@ if TYPE_CHECKING:
 
 def top_rows(compiler: RowsCompiler, plan: Sort, count: str, keys: str, frame: Frame) -> str:
     """Return the source of the first `count` rows of a sort."""
-    is_short = type(compiler.streams.scans) is not ScanCompiler  # A short form has no transaction and few rows.
-    if not is_short and (nearest := nearest_of(plan)) is not None:
-        return f"first_rows({candidate_rows(compiler, plan, nearest, count, frame)}, {count}, {keys})"
     project = plan.child
     if isinstance(project, Project):
+        if clauses := nearest_clauses(compiler.streams, plan, count, frame):
+            rows = f"[{compiler.tuple_of(project.exprs, frame)} {compiler.streams.joined(clauses)}]"
+            return f"first_rows({rows}, {count}, {keys})"
         if plan.presorted:
             compiler.streams.scans.expect_first(project.child, count)
             return f"first_of_presorted({compiler.generator(project, frame)}, {count}, {keys}, {plan.presorted})"

@@ -1,6 +1,6 @@
-"""Recognizes a top-N sort by a function that has a batch form (:mod:`exdbsql.engine.query.runtime.batch_forms`)."""
+"""Finds the sort keys and filters that a batch form can serve (:mod:`exdbsql.engine.query.runtime.batch_forms`)."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr
@@ -10,51 +10,56 @@ from exdbsql.engine.query.runtime.batch_forms import BatchForm
 from exdbsql.schema.types.sql_types import DOUBLE
 
 
-class Nearest(NamedTuple):
-    """A sort whose first key is a monotonic function of `distance`.
+class BatchUse(NamedTuple):
+    """A sort key or a comparison that is a monotonic function of `distance`.
 
     Attributes:
         distance: the call, whose arguments are `value` and `operand` in any order.
         value: depends only on the row of `scan`.
         operand: is the same for all rows.
-        tests: the filters of a lone scan that compare a monotonic function of `distance` with a fixed number.
     """
 
     form: BatchForm
     scan: Scan
+    criterion: Expr
     distance: Call
     value: Expr
     operand: Expr
-    tests: tuple[Compare, ...]
 
 
-def nearest_of(sort: Sort) -> Nearest | None:
-    """The parts of such a sort, or None."""
+def nearest_of(sort: Sort) -> BatchUse | None:
+    """The use of a batch form for the first key of a sort, or None."""
     project = sort.child
     if sort.presorted or not isinstance(project, Project):
         return None
-    own = provided_rels(project.child)
-    distance = _varying_part(project.exprs[sort.keys[0].index], own)
+    key = project.exprs[sort.keys[0].index]
+    return _use(key, key, _scans(project.child), provided_rels(project.child))
+
+
+def threshold_of(scan: Scan) -> BatchUse | None:
+    """The use of a batch form for a filter of a full scan that compares with a fixed number, or None."""
+    if scan.access is None and not scan.keyed:
+        for test in scan.filters:
+            if isinstance(test, Compare) and test.op[0] in "<>" and DOUBLE in (test.left.type, test.right.type):
+                own = frozenset((scan.rel,))
+                varying = [side for side in (test.left, test.right) if not _is_fixed(side, own)]
+                if len(varying) == 1 and (found := _use(test, varying[0], [scan], own)) and not used_rels(scan):
+                    return found
+    return None
+
+
+def _use(criterion: Expr, varying: Expr, scans: Iterable[Scan], own: frozenset[int]) -> BatchUse | None:
+    distance = _varying_part(varying, own)
     if not isinstance(distance, Call):
         return None
     form = next((one for _, one in distance.names if isinstance(one, BatchForm)), None)
     if form is None:
         return None
     value, operand = distance.args if _is_fixed(distance.args[1], own) else reversed(distance.args)
-    scan = next((one for one in _scans(project.child) if used_rels(value) == {one.rel}), None)
+    scan = next((one for one in scans if used_rels(value) == {one.rel}), None)
     if scan is None or not _is_fixed(operand, own) or not _is_immutable(value):
         return None
-    comparisons = [one for one in scan.filters if isinstance(one, Compare) and one.op not in ("==", "!=")]
-    tests = [
-        one
-        for one in (comparisons if scan is project.child else ())
-        if any(_varying_part(a, own) == distance and _is_fixed(b, own) for a, b in _both_ways(one.left, one.right))
-    ]
-    return Nearest(form, scan, distance, value, operand, tuple(tests))
-
-
-def _both_ways(left: Expr, right: Expr) -> tuple[tuple[Expr, Expr], ...]:
-    return (left, right), (right, left)
+    return BatchUse(form, scan, criterion, distance, value, operand)
 
 
 def _varying_part(expr: Expr, own: frozenset[int]) -> Expr:

@@ -1,7 +1,7 @@
-"""Batch forms, with which a costly function narrows the input of ORDER BY with LIMIT.
+"""Batch forms, with which a costly function need not be called for every row of a top-N sort or of a filter.
 
-A symmetric function of two arguments that returns double precision offers one in `Function.names`. The batch form only
-chooses candidates. The statement then evaluates the function for them, and filters and sorts as usual.
+A symmetric function of two arguments that returns double precision offers one in `Function.names`. The batch form
+estimates the results. The statement calls the function for each row whose fate the estimate leaves open.
 """
 
 from collections.abc import Callable, Hashable, Sequence
@@ -13,18 +13,18 @@ from exdbsql.engine.mvcc.scan_cache import derived
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.reads import Reads
+from exdbsql.schema.base.preemption import give_way
 
 _LEAST_ROWS: Final = 32
 
 
 class Request(NamedTuple):
-    """A search for the first `count` rows by the function's result for ``value_of(row)`` and `operand`.
+    """The calls of a function with ``value_of(row)`` and `operand`.
 
     Attributes:
         rows: rows of one table, which may repeat. The list is never modified.
         value_of: an immutable expression, which may return None.
-        criteria: maps a result, or an array of results, to the ascending sort key and the outcome of each filter on the
-            result. All are monotonic.
+        criterion: maps an array of results to their sort keys, or to the outcomes of a filter. It is monotonic.
         table_rows: how many committed rows the table has.
         cache: takes a key and a factory, and returns the table's cache for that key and `value_of`.
         room: the bytes that caches may still take, or None without a limit.
@@ -33,66 +33,79 @@ class Request(NamedTuple):
     rows: Sequence[Row]
     value_of: Callable[[Row], Any]
     operand: Any
-    count: int  # type: ignore[assignment]  # It hides the method of tuple.
-    criteria: Callable[[Any], tuple[Any, ...]]
+    criterion: Callable[[Any], Any]
     table_rows: int
     cache: Callable[[Hashable, Callable[[], Any]], Any]
     room: int | None
 
 
 class BatchForm:
-    """The base class of batch forms."""
+    """The base class of batch forms.
+
+    The methods return ascending positions of rows, or None if they cannot estimate. The fate of a row is open if the
+    function fails for it, or returns NULL or NaN.
+    """
 
     __slots__ = ()
 
-    def candidates(self, request: Request) -> Sequence[int] | None:
-        """The ascending positions of the rows that may be in the result; None for all.
+    def nearest(self, request: Request, count: int, descending: bool) -> list[int] | None:
+        """The rows that may be among the first `count`, including ties."""
+        raise NotImplementedError
 
-        They include the ties, and each row for which the function fails or returns NULL or NaN.
-        """
+    def passing(self, request: Request) -> tuple[list[int], list[int]] | None:
+        """The rows that pass the filter, and those whose fate is open."""
         raise NotImplementedError
 
 
 class BatchSearch(NamedTuple):
-    """The use of a batch form in one statement.
+    """The use of a batch form in one run of a statement.
 
     Attributes:
-        expression: identifies `Request.value_of` across statements.
-        position: where the table's row is in each member; None if the members are the rows.
+        members: rows of the table, or joined rows that have them at `position`.
+        expression: identifies `value_of` across statements.
+        arguments: gives the operand, and the numbers that `criterion` takes after the results.
     """
 
+    txn: Reads
     form: BatchForm
     store: TableStore
-    expression: Hashable
+    members: Sequence[Any]
     position: int | None
+    expression: Hashable
+    value_of: Callable[[Row], Any]
+    arguments: Callable[[], tuple[Any, ...]]
+    criterion: Callable[..., Any]
 
-    def narrowed(
-        self,
-        txn: Reads,
-        members: Sequence[Any],
-        count: int | None,
-        value_of: Callable[[Row], Any],
-        arguments: Callable[[], tuple[Any, ...]],
-        criteria: Callable[..., tuple[Any, ...]],
-    ) -> Sequence[Any]:
-        """The candidates among `members`. `arguments` gives the operand and the numbers that `criteria` takes."""
-        if count == 0:
-            return ()
-        if len(members) < _LEAST_ROWS:
-            return members
-        operand, *numbers = arguments()
+    def nearest(self, count: int | None, descending: bool) -> Sequence[Any]:
+        """Members that include the first `count`."""
+        if not count:
+            return self.members if count is None else ()
+        request = self._request()
+        found = request and self.form.nearest(request, count, descending)
+        return self.members if found is None else list(map(self.members.__getitem__, found))
+
+    def passing(self, test: Callable[[Any], bool]) -> list[Any]:
+        """The members that pass the filter `test`, in their order."""
+        request, members = self._request(), self.members
+        found = request and self.form.passing(request)
+        if found is None:
+            return [member for member in members if give_way() and test(member)]
+        passed = found[0] + [at for at in found[1] if give_way() and test(members[at])]
+        return list(map(members.__getitem__, sorted(passed)))
+
+    def _request(self) -> Request | None:
+        if len(self.members) < _LEAST_ROWS:
+            return None
+        operand, *numbers = self.arguments()
         if operand is None or None in numbers or not all(map(isfinite, numbers)):
-            return members
-        store, database = self.store, txn._database
-        request = Request(
-            members if self.position is None else list(map(itemgetter(self.position), members)),
-            value_of,
+            return None
+        store, database = self.store, self.txn._database
+        return Request(
+            self.members if self.position is None else list(map(itemgetter(self.position), self.members)),
+            self.value_of,
             operand,
-            count or len(members),
-            lambda results: criteria(results, *numbers),
+            lambda results: self.criterion(results, *numbers),
             len(store.rows),
             lambda key, make: derived(store, (self.expression, key), make),
             None if database.memory_limit is None else database.room_for_scans(),
         )
-        found = self.form.candidates(request)
-        return members if found is None else [members[at] for at in found]

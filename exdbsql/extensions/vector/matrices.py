@@ -140,9 +140,9 @@ class Metric(NamedTuple):
     enclose: Callable[[Any, Any, Any, float], tuple[Any, Any]]
 
     def bounds(self, sums: Any, squares: Any, query: Block) -> tuple[Any, Any]:
-        """The bounds of the distances to `query`."""
-        mine, theirs = (numpy().where(part < _HUGE, part, float("nan")) for part in (squares, query.squares))
-        return self.enclose(sums, mine, theirs, query.error)
+        """The bounds of the distances to `query`. It changes `sums`."""
+        sums[squares >= (_HUGE if query.squares[0] < _HUGE else 0)] = float("nan")
+        return self.enclose(sums, squares, query.squares[0], query.error)
 
 
 def _around(estimate: Any, slack: Any) -> tuple[Any, Any]:
@@ -152,7 +152,7 @@ def _around(estimate: Any, slack: Any) -> tuple[Any, Any]:
 def _l2(products: Any, a: Any, b: Any, error: float) -> tuple[Any, Any]:
     both = a + b
     low, high = _around(both - 2 * products, error * both + _TINY)
-    return low.clip(0) ** 0.5, high**0.5
+    return numpy().sqrt(low.clip(0, out=low), out=low), numpy().sqrt(high, out=high)
 
 
 def _cosine(products: Any, a: Any, b: Any, error: float) -> tuple[Any, Any]:

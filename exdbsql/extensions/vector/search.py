@@ -7,7 +7,7 @@ search appends the rows that are new. The cache starts again when a fifth of its
 The contents are immutable and are replaced as a whole, so concurrent searches need no lock.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
@@ -131,16 +131,35 @@ class NearestNeighbors(BatchForm):
 
     metric: Metric
 
-    def candidates(self, request: Request) -> Sequence[int] | None:
-        """The positions of the rows that may be in the result, or None without NumPy."""
+    def nearest(self, request: Request, count: int, descending: bool) -> list[int] | None:
+        """The rows that do not certainly follow `count` others, or None without NumPy."""
         if (np := numpy()) is None:
             return None
         with np.errstate(all="ignore"):
-            kind, dimensions = shape_of(request.operand)
-            query = kind([request.operand])
-            found = request.cache(dimensions, VectorCache).located(request, query, request.room)
-            sums, squares = found[0].measure(found[1], self.metric, query) if found else self._uncached(request, query)
-            return _selected(*self.metric.bounds(sums, squares, query), request.criteria, request.count)
+            first, second = map(request.criterion, self._bounds(request))
+            best, worst = np.minimum(first, second), np.maximum(first, second)
+            if descending:
+                best, worst = -worst, -best
+            worst.partition(last := min(count, len(worst)) - 1)  # NaN comes last.
+            positions: list[int] = np.flatnonzero(~(best > worst[last])).tolist()
+            return positions
+
+    def passing(self, request: Request) -> tuple[list[int], list[int]] | None:
+        """The rows that pass at both bounds, and those that pass at one or have none. None without NumPy."""
+        if (np := numpy()) is None:
+            return None
+        with np.errstate(all="ignore"):
+            low, high = self._bounds(request)
+            at_low, at_high = request.criterion(low), request.criterion(high)
+            is_open = (at_low != at_high) | np.isnan(low)
+            return np.flatnonzero(at_low & at_high).tolist(), np.flatnonzero(is_open).tolist()
+
+    def _bounds(self, request: Request) -> tuple[Any, Any]:
+        kind, dimensions = shape_of(request.operand)
+        query = kind([request.operand])
+        found = request.cache(dimensions, VectorCache).located(request, query, request.room)
+        sums, squares = found[0].measure(found[1], self.metric, query) if found else self._uncached(request, query)
+        return self.metric.bounds(sums, squares, query)
 
     def _uncached(self, request: Request, query: Block) -> Any:
         """Measure one block at a time, and keep none."""
@@ -150,20 +169,3 @@ class NearestNeighbors(BatchForm):
             assert found is not None
             pieces.append(found[0].measure(found[1], self.metric, query))
         return numpy().concatenate(pieces, axis=1)
-
-
-def _selected(low: Any, high: Any, criteria: Callable[[Any], tuple[Any, ...]], count: int) -> Sequence[int]:
-    """Leave out the rows that certainly fail a test, or that certainly follow `count` rows that pass all tests."""
-    np = numpy()
-    (first, *passes_low), (second, *passes_high) = criteria(low), criteria(high)
-    best, worst = np.minimum(first, second), np.maximum(first, second)
-    is_known = np.isfinite(best) & np.isfinite(worst)
-    is_certain, is_possible = is_known, is_known
-    for at_low, at_high in zip(passes_low, passes_high, strict=True):
-        is_certain, is_possible = is_certain & at_low & at_high, is_possible & (at_low | at_high)
-    certain = worst[is_certain]
-    if len(certain) >= count:
-        certain.partition(count - 1)
-        is_possible = is_possible & (best <= certain[count - 1])
-    positions: list[int] = np.flatnonzero(is_possible | ~is_known).tolist()
-    return positions

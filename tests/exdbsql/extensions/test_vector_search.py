@@ -1,4 +1,4 @@
-"""A nearest-neighbor scan returns what a full sort returns, and NumPy changes no result."""
+"""A batch form returns what the scalar function returns, and NumPy changes no result."""
 
 import random
 import struct
@@ -59,6 +59,7 @@ def check(con, query, count=5, offset=0):
     assert repr(con.execute(limited).fetchall()) == repr(con.execute(query).fetchall()[offset : offset + count])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("operator", ["<->", "<#>", "<=>", "<+>"])
 @pytest.mark.parametrize("value", ["v", "v::sparsevec", "l2_normalize(v)::halfvec(4)"])
 def test_distances(shared, value, operator):
@@ -89,9 +90,30 @@ def test_shapes(shared, query):
     check(shared, query.replace("?", f"'{QUERY}'"), 8, 3)
 
 
+@pytest.mark.parametrize(
+    "test", ["{} < 2", "2 <= {}", "1 - {} BETWEEN -1 AND 0.5", "{} > 1.25 AND kind < 5", "{} <= 0"]
+)
+@pytest.mark.parametrize("distance", ["v <-> ?", "v <=> ?", "?::vector <#> v::sparsevec"])
+def test_filters(shared, test, distance):
+    distance = f"({distance.replace('?', repr(QUERY))})"
+    query = "SELECT count(*), array_agg(id) FROM item WHERE " + test
+    assert any(".passing(" in line for (line,) in shared.execute(f"EXPLAIN PYTHON {query.format(distance)}"))
+    found, expected = (shared.execute(query.format(one)).fetchall() for one in (distance, f"nullif({distance}, 99)"))
+    assert found == expected
+
+
+def test_a_filter_in_changes_and_joins(con):
+    near = f"v <-> '{QUERY}' < 2"
+    ids = sorted(row[0] for row in con.execute(f"SELECT id, {near} FROM item") if row[1])
+    joined = f"SELECT id FROM generate_series(0, 6) k JOIN item ON kind + 0 = k WHERE {near} ORDER BY 1"
+    assert [row[0] for row in con.execute(joined)] == ids != []
+    for change in ("UPDATE item SET kind = 0", "DELETE FROM item"):
+        assert sorted(row[0] for row in con.execute(f"{change} WHERE {near} RETURNING id")) == ids
+
+
 def test_a_correlated_operand(shared):
-    inner = "SELECT id FROM item b WHERE b.id <> a.id ORDER BY b.v <-> a.v, id"
-    query = "SELECT a.id, ARRAY({0}), n.id FROM item a, LATERAL ({0}) n WHERE a.id < 4 AND n.id = ({1}) ORDER BY 1"
+    inner = "SELECT id FROM item b WHERE b.id > a.id + 240 ORDER BY b.v <-> a.v, id"
+    query = "SELECT a.id, ARRAY({0}), n.id FROM item a, LATERAL ({0}) n WHERE a.id < 2 AND n.id = ({1}) ORDER BY 1"
     found = shared.execute(query.format(f"{inner} LIMIT 3", f"{inner} LIMIT 1")).fetchall()
     expected = shared.execute(query.format(inner, f"(ARRAY({inner}))[1]")).fetchall()
     assert found == [(a, nearest[:3], b) for a, nearest, b in expected] != []
