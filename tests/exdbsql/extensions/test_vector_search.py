@@ -4,11 +4,13 @@ import random
 import struct
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc import scan_cache
+from exdbsql.engine.query.runtime import batch_forms
 from exdbsql.extensions.vector import arithmetic, search
 from exdbsql.extensions.vector.values import HalfVector, Vector, reals
 from exdbsql.schema.values.numbers import format_real
@@ -90,6 +92,7 @@ def test_shapes(shared, query):
     check(shared, query.replace("?", f"'{QUERY}'"), 8, 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "test", ["{} < 2", "2 <= {}", "1 - {} BETWEEN -1 AND 0.5", "{} > 1.25 AND kind < 5", "{} <= 0"]
 )
@@ -168,6 +171,23 @@ def test_search_without_room_for_a_cache(shared, monkeypatch):
         search.VectorCache, "located", lambda self, r, q, _: located(self, r, q, 0 if len(r.rows) > 64 else None)
     )
     check(shared, "SELECT id FROM item ORDER BY (v || v) <-> '[1,2,3,4,5,6,7,8]', id")
+
+
+def test_the_cache_is_counted_and_evicted(con, monkeypatch):
+    engines, create = [], batch_forms.BatchSearch._request
+    monkeypatch.setattr(batch_forms.BatchSearch, "_request", lambda s: engines.append(s.txn._database) or create(s))
+    check(con, NEAREST)
+    assert engines[0].scan_bytes > 200 * (4 * 4 + 40)
+    engines[0].forget_scans()
+    assert engines[0].scan_bytes == 0
+    check(con, NEAREST)
+
+
+def test_the_example_of_the_manual():
+    page = (Path(__file__).parents[3] / "docs/vectors.md").read_text(encoding="utf-8")
+    with closing(exdbsql.connect()) as con:
+        cursors = [con.execute(line) for line in page.partition("```sql")[2].partition("```")[0].strip().splitlines()]
+        assert [row[0] for row in cursors[-1]] == [1, 3]
 
 
 @pytest.mark.slow
