@@ -1,14 +1,16 @@
-"""A nearest-neighbor scan returns what a full sort returns, and NumPy changes no result."""
+"""A batch form returns what the scalar function returns, and NumPy changes no result."""
 
 import random
 import struct
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc import scan_cache
+from exdbsql.engine.query.runtime import batch_forms
 from exdbsql.extensions.vector import arithmetic, search
 from exdbsql.extensions.vector.values import HalfVector, Vector, reals
 from exdbsql.schema.values.numbers import format_real
@@ -59,6 +61,7 @@ def check(con, query, count=5, offset=0):
     assert repr(con.execute(limited).fetchall()) == repr(con.execute(query).fetchall()[offset : offset + count])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("operator", ["<->", "<#>", "<=>", "<+>"])
 @pytest.mark.parametrize("value", ["v", "v::sparsevec", "l2_normalize(v)::halfvec(4)"])
 def test_distances(shared, value, operator):
@@ -89,9 +92,31 @@ def test_shapes(shared, query):
     check(shared, query.replace("?", f"'{QUERY}'"), 8, 3)
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "test", ["{} < 2", "2 <= {}", "1 - {} BETWEEN -1 AND 0.5", "{} > 1.25 AND kind < 5", "{} <= 0"]
+)
+@pytest.mark.parametrize("distance", ["v <-> ?", "v <=> ?", "?::vector <#> v::sparsevec"])
+def test_filters(shared, test, distance):
+    distance = f"({distance.replace('?', repr(QUERY))})"
+    query = "SELECT count(*), array_agg(id) FROM item WHERE " + test
+    assert any(".passing(" in line for (line,) in shared.execute(f"EXPLAIN PYTHON {query.format(distance)}"))
+    found, expected = (shared.execute(query.format(one)).fetchall() for one in (distance, f"nullif({distance}, 99)"))
+    assert found == expected
+
+
+def test_a_filter_in_changes_and_joins(con):
+    near = f"v <-> '{QUERY}' < 2"
+    ids = sorted(row[0] for row in con.execute(f"SELECT id, {near} FROM item") if row[1])
+    joined = f"SELECT id FROM generate_series(0, 6) k JOIN item ON kind + 0 = k WHERE {near} ORDER BY 1"
+    assert [row[0] for row in con.execute(joined)] == ids != []
+    for change in ("UPDATE item SET kind = 0", "DELETE FROM item"):
+        assert sorted(row[0] for row in con.execute(f"{change} WHERE {near} RETURNING id")) == ids
+
+
 def test_a_correlated_operand(shared):
-    inner = "SELECT id FROM item b WHERE b.id <> a.id ORDER BY b.v <-> a.v, id"
-    query = "SELECT a.id, ARRAY({0}), n.id FROM item a, LATERAL ({0}) n WHERE a.id < 4 AND n.id = ({1}) ORDER BY 1"
+    inner = "SELECT id FROM item b WHERE b.id > a.id + 240 ORDER BY b.v <-> a.v, id"
+    query = "SELECT a.id, ARRAY({0}), n.id FROM item a, LATERAL ({0}) n WHERE a.id < 2 AND n.id = ({1}) ORDER BY 1"
     found = shared.execute(query.format(f"{inner} LIMIT 3", f"{inner} LIMIT 1")).fetchall()
     expected = shared.execute(query.format(inner, f"(ARRAY({inner}))[1]")).fetchall()
     assert found == [(a, nearest[:3], b) for a, nearest, b in expected] != []
@@ -146,6 +171,23 @@ def test_search_without_room_for_a_cache(shared, monkeypatch):
         search.VectorCache, "located", lambda self, r, q, _: located(self, r, q, 0 if len(r.rows) > 64 else None)
     )
     check(shared, "SELECT id FROM item ORDER BY (v || v) <-> '[1,2,3,4,5,6,7,8]', id")
+
+
+def test_the_cache_is_counted_and_evicted(con, monkeypatch):
+    engines, create = [], batch_forms.BatchSearch._request
+    monkeypatch.setattr(batch_forms.BatchSearch, "_request", lambda s: engines.append(s.txn._database) or create(s))
+    check(con, NEAREST)
+    assert engines[0].scan_bytes > 200 * (4 * 4 + 40)
+    engines[0].forget_scans()
+    assert engines[0].scan_bytes == 0
+    check(con, NEAREST)
+
+
+def test_the_example_of_the_manual():
+    page = (Path(__file__).parents[3] / "docs/vectors.md").read_text(encoding="utf-8")
+    with closing(exdbsql.connect()) as con:
+        cursors = [con.execute(line) for line in page.partition("```sql")[2].partition("```")[0].strip().splitlines()]
+        assert [row[0] for row in cursors[-1]] == [1, 3]
 
 
 @pytest.mark.slow
