@@ -1,7 +1,10 @@
-"""The three measures of similarity. Each is the ratio of shared trigrams to all trigrams, rounded to a real."""
+"""The three measures of similarity. Each is the ratio of shared trigrams to all trigrams, rounded to a real.
 
-from collections.abc import Iterable, Sequence
-from itertools import chain, islice
+The word measures extend a window over the text, and drop its start whenever that raises the similarity. This search is
+greedy, like PostgreSQL's, so both find the same extent.
+"""
+
+from itertools import chain, dropwhile, islice
 from struct import Struct
 from typing import Final
 
@@ -28,53 +31,64 @@ def similarity(left: str, right: str) -> float:
     return as_real(shared / (len(first) + len(second) - shared)) if shared else 0.0
 
 
-def word_similarity(wanted: str, text: str) -> float:
-    """The greatest similarity of `wanted` to a run of trigrams in `text`."""
-    return _best_extent(_recent(wanted), text, is_strict=False)
-
-
-def strict_word_similarity(wanted: str, text: str) -> float:
-    """The greatest similarity of `wanted` to a run of whole words in `text`."""
-    return _best_extent(_recent(wanted), text, is_strict=True)
-
-
-def _best_extent(wanted: set[str], text: str, *, is_strict: bool) -> float:
-    """Extend a window group by group, and drop groups at its start whenever that raises the similarity.
-
-    The search is greedy, like PostgreSQL's, so both find the same extent.
-    """
+def _relevant_words(wanted: set[str], text: str) -> list[list[str]]:
+    """The trigrams of the words from the first to the last that shares one."""
     words = by_word(text)
-    matching = [at for at, is_apart in enumerate(map(wanted.isdisjoint, words)) if not is_apart]
-    if not matching:
-        return 0.0
-    words = words[matching[0] : matching[-1] + 1]
-    groups: Iterable[Sequence[str]] = words if is_strict else zip(chain.from_iterable(words))
-    window: dict[str, int] = {}  # the last group of each trigram, in ascending order
-    best, shared = 0.0, 0
-    for number, group in enumerate(groups):
-        may_end = is_strict or group[0] in wanted
-        if window or may_end:
-            for trigram in group:
-                shared += window.pop(trigram, None) is None and trigram in wanted
-                window[trigram] = number
-        if shared == len(window):  # Dropping can only lower the similarity.
-            best = max(best, shared / len(wanted))
-        elif may_end and shared:
-            ratio, dropped, shared = _best_start(wanted, window, shared)
-            best = max(best, ratio)
-            for trigram in list(islice(window, dropped)):
-                del window[trigram]
-            if preempted:
-                give_way()
+    while words and wanted.isdisjoint(words[-1]):
+        words.pop()
+    return list(dropwhile(wanted.isdisjoint, words))
+
+
+def strict_word_similarity(pattern: str, text: str) -> float:
+    """The greatest similarity of `pattern` to a run of whole words in `text`."""
+    wanted = _recent(pattern)
+    words, first, best = _relevant_words(wanted, text), 0, 0.0
+    for last in range(len(words)):
+        window: set[str] = set()
+        highest = 0.0
+        for start in range(last, first - 1, -1):
+            window.update(words[start])
+            shared = len(wanted & window)
+            if (ratio := shared / (len(wanted) + len(window) - shared)) >= highest:
+                highest, first = ratio, start
+        best = max(best, highest)
+        if preempted:
+            give_way()
     return as_real(best)
 
 
-def _best_start(wanted: set[str], window: dict[str, int], shared: int) -> tuple[float, int, int]:
-    """The greatest similarity of an end of the window, the number of trigrams before that end, and its shared ones."""
-    best, previous, total = (0.0, 0, shared), -1, len(wanted) + len(window)
-    for dropped, (trigram, number) in enumerate(window.items()):
-        if number != previous and (ratio := shared / (total - dropped - shared)) > best[0]:
-            best = ratio, dropped, shared
-        previous = number
-        shared -= trigram in wanted
-    return best
+def word_similarity(pattern: str, text: str) -> float:
+    """The greatest similarity of `pattern` to a run of trigrams in `text`."""
+    wanted = _recent(pattern)
+    window: dict[str, bool] = {}  # whether each trigram is wanted, in the order of their last occurrences
+    best, shared = 0.0, 0
+    for trigram in chain.from_iterable(_relevant_words(wanted, text)):
+        is_new = window.pop(trigram, None) is None
+        if trigram not in wanted:
+            if shared:
+                window[trigram] = False
+            continue
+        window[trigram] = True
+        shared += is_new
+        if shared == len(window):
+            ratio = shared / len(wanted)
+        else:
+            ratio, shared = _shorten(window, len(wanted), shared)
+        if ratio > best:
+            best = ratio
+    return as_real(best)
+
+
+def _shorten(window: dict[str, bool], wanted: int, shared: int) -> tuple[float, int]:
+    """Keep the end of the window that is most similar. Return its similarity and the number of its shared trigrams."""
+    best, start, kept, total = 0.0, 0, shared, wanted + len(window)
+    for dropped, is_wanted in enumerate(window.values()):
+        if is_wanted:
+            if (ratio := shared / (total - dropped - shared)) > best:
+                best, start, kept = ratio, dropped, shared
+            shared -= 1
+    for trigram in list(islice(window, start)):
+        del window[trigram]
+    if preempted:
+        give_way()
+    return best, kept
