@@ -74,8 +74,7 @@ def word_similarity(pattern: str, text: str) -> float:
             ratio = shared / len(wanted)
         else:
             ratio, shared = _shorten(window, len(wanted), shared)
-        if ratio > best:
-            best = ratio
+        best = max(best, ratio)
     return as_real(best)
 
 
