@@ -14,7 +14,7 @@ from exdbsql.extensions.text_search.characters import lower
 from exdbsql.extensions.text_search.parser import Token
 from exdbsql.extensions.text_search.stemmers import FINGERPRINTS, stemmer
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import name_of_token
+from exdbsql.schema.base.identifiers import fold
 from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
 from exdbsql.schema.values.conversion import shortened
@@ -27,6 +27,10 @@ _NAME: Final = re.compile(r'\s*+(?:("[^"]++"|[^\s."]++)\s*+\.\s*+)?("[^"]++"|[^\
 UNINDEXED: Final = frozenset((Token.BLANK, Token.TAG, Token.PROTOCOL, Token.ENTITY))
 _ASCII_WORDS: Final = (Token.ASCIIWORD, Token.ASCIIHWORD, Token.HWORD_ASCIIPART)
 _OTHER_WORDS: Final = (Token.WORD, Token.HWORD, Token.HWORD_PART)
+
+
+def _identifier(written: str) -> str:
+    return written[1:-1] if written[0] == '"' else fold(written)
 
 
 @dataclass(frozen=True, order=True)
@@ -49,7 +53,7 @@ class SearchObject(TypedValue):
         if isinstance(reference, int) or re.fullmatch(r"[0-9]{1,10}", reference):
             found = next((one for one in cls.candidates() if one.oid == int(reference)), None)
         elif parts := _NAME.fullmatch(reference):
-            name, is_system = name_of_token(parts[2]), name_of_token(parts[1] or "pg_catalog") == "pg_catalog"
+            name, is_system = _identifier(parts[2]), _identifier(parts[1] or "pg_catalog") == "pg_catalog"
             found = next((one for one in cls.candidates() if one.name == name), None)
             found = found if is_system or found not in (*DICTIONARIES, *CONFIGURATIONS) else None
         else:
@@ -122,7 +126,7 @@ def _stem(language: str, word: str) -> str:
     lowered = lower(word)
     if len(word.encode()) > _MAX_STEMMED_BYTES:
         return lowered
-    return "" if lowered in stop_words(language) else stemmer(language)(lowered)
+    return "" if lowered in stop_words(language) else stemmer(language)(lowered) or lowered
 
 
 def _configuration(oid: int, name: str, own: Dictionary) -> Configuration:

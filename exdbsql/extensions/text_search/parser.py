@@ -62,7 +62,7 @@ _TAG_NAME: Final = rf"(?:/[A-Za-z]|[A-Za-z:_])[-{_ALNUM}:_.]*+"
 _ATTRIBUTES: Final = r"""(?:[-\w\s=#/:.&?%~]|'(?:[^'\\]|\\.)*+'|"(?:[^"\\]|\\.)*+")*+>"""
 
 _HOST: Final = _compiled(rf"(?!\d++{_EXPONENT}){_LABELS}\.[A-Za-z]{{2,}}+(?!\d)(?::\d+)?")
-_MAILBOX: Final = _compiled(rf"(?!\d++{_EXPONENT})(?:{_LABELS}+|{_NUMWORD})@")
+_EMAIL: Final = _compiled(rf"(?!\d++{_EXPONENT})(?:{_LABELS}+|{_NUMWORD})@{_HOST.pattern}")
 _URL_PATH: Final = _compiled(r"/[!#-;=?-\[\]_a-z~]+")
 _SCRIPT: Final = _compiled(r"(?i)<(/?)(?:script|style)[\s>]")
 _SCRIPT_TEXT: Final = _compiled(r"(?P<BLANK>[^<]+)")
@@ -100,19 +100,12 @@ def _by_content(kinds: tuple[Token, Token, Token], word: str) -> tuple[Token, st
     return kinds[2 if _DIGIT.search(word) else 0 if word.isascii() else 1], word
 
 
-def _email_end(classes: str, at: int) -> int:
-    """The end of the e-mail address that starts at `at`, or 0. Its host must not start another address."""
-    ends: list[int] = []
-    while (mailbox := _MAILBOX.match(classes, at)) and (host := _HOST.match(classes, at := mailbox.end())):
-        ends.append(host.end())
-    return ends[0] if len(ends) % 2 else 0
-
-
 def tokens(text: str) -> Iterator[tuple[Token, str]]:
     """The type and the text of each token."""
     classes, at, in_script, has_at_sign = classified(text), 0, False, "@" in text
     while at < len(text):
-        if not in_script and has_at_sign and (end := _email_end(classes, at)):
+        if not in_script and has_at_sign and (email := _EMAIL.match(classes, at)):
+            end = email.end()
             yield Token.EMAIL, text[at:end]
         elif not in_script and (host := _HOST.match(classes, at)):
             end = host.end()
