@@ -28,7 +28,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.commits import Committer
-from exdbsql.session.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transaction_block import TransactionBlock
@@ -69,7 +69,10 @@ class Utilities:
         """Run a parsed statement."""
         if isinstance(statement, _TRANSACTION_CONTROL) and len(sql) <= _LONGEST_CONTROL:
             self._remember_control(sql, statement)
-        answer = self._run(sql, statement, parameters)
+        try:
+            answer = self._run(sql, statement, parameters)
+        except ImportError as problem:
+            raise as_error(problem) from problem
         self._block.locks.effects.clear()
         if self._block.locks.active and not self._block.is_open:
             self._block.locks.end()

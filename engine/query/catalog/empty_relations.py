@@ -50,10 +50,6 @@ LAYOUTS: Final = {
     ),
     "pg_subscription_rel": "srsubid:o srrelid:o srsubstate:c srsublsn",
     "pg_transform": "oid:o trftype:o trflang:o trffromsql:o trftosql:o",
-    "pg_ts_config": "oid:o cfgname:n cfgnamespace:o cfgowner:o cfgparser:o",
-    "pg_ts_dict": "oid:o dictname:n dictnamespace:o dictowner:o dicttemplate:o dictinitoption",
-    "pg_ts_parser": "oid:o prsname:n prsnamespace:o prsstart:o prstoken:o prsend:o prsheadline:o prslextype:o",
-    "pg_ts_template": "oid:o tmplname:n tmplnamespace:o tmplinit:o tmpllexize:o",
     "pg_user_mapping": "oid:o umuser:o umserver:o umoptions:T",
     "pg_user_mappings": "umid:o srvid:o srvname:n umuser:o usename:n umoptions:T",
 }

@@ -34,6 +34,7 @@ CATALOGS: Final = {
     "pg_sequences": 12048, "pg_settings": 12104, "pg_shdescription": 2396, "pg_shseclabel": 3592,
     "pg_statistic_ext": 3381, "pg_subscription": 6100, "pg_tables": 12033, "pg_tablespace": 1213, "pg_transform": 3576,
     "pg_trigger": 2620, "pg_ts_config": 3602, "pg_ts_dict": 3600, "pg_ts_parser": 3601, "pg_ts_template": 3764,
+    "pg_ts_config_map": 3603,
     "pg_type": 1247, "pg_user": 12014, "pg_user_mappings": 12327, "pg_views": 12028,
     "pg_authid": 1260, "pg_shadow": 12005, "pg_group": 12010, "pg_available_extension_versions": 12085,
     "pg_stat_all_tables": 12142, "pg_stat_sys_tables": 12152, "pg_stat_user_tables": 12161,

@@ -120,7 +120,7 @@ def _functions() -> list[Function]:
                 "pg_operator_is_visible",
                 "pg_conversion_is_visible",
                 "pg_statistics_obj_is_visible",
-                "pg_ts_config_is_visible",
+                *(f"pg_ts_{kind}_is_visible" for kind in ("config", "dict", "parser", "template")),
                 "pg_collation_is_visible",
             ),
             "pg_opclass_is_visible",

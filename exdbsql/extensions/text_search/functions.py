@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.engine.query.ir.expressions import Const, Expr
+from exdbsql.engine.query.ir.expressions import Const, Expr, Param
 from exdbsql.extensions.text_search import (
     DEFAULT_CONFIGURATION,
     documents,
@@ -58,6 +58,8 @@ def _querying(
 
 def _load_stemmers(args: Sequence[Expr]) -> None:
     """Fail before an index is built or opened, and not at its first row."""
+    if isinstance(args[0], Param):  # No definition has parameters.
+        return
     given = args[0].value if isinstance(args[0], Const) else None
     for configuration in [given] if isinstance(given, Configuration) else CONFIGURATIONS:
         for language in filter(None, {dictionary.language for dictionary in configuration.dictionaries.values()}):

@@ -128,7 +128,7 @@ def test_deep_queries_need_no_recursion(con):
 @pytest.mark.parametrize(
     ("call", "sqlstate"),
     [
-        ("(repeat('a|', 50000) || 'a')::tsquery", "54000"),
+        pytest.param("(repeat('a|', 50000) || 'a')::tsquery", "54000", marks=pytest.mark.soak),
         ("array_to_tsvector(ARRAY(SELECT repeat('x', 2000) || n FROM generate_series(1, 600) n))", "54000"),
         ("ts_rewrite((repeat('!', 101) || 'a')::tsquery, 'a', 'b')", "54001"),
     ],
@@ -159,7 +159,7 @@ def test_an_index_finds_what_a_scan_finds(con, method):
         assert by_index == by_scan, query
 
 
-@pytest.mark.slow
+@pytest.mark.soak
 @pytest.mark.skipif("EXDBSQL_POSTGRESQL" not in os.environ, reason="needs PostgreSQL 15 with the locale C.UTF-8")
 def test_random_input_gives_the_results_of_postgresql(con):
     psycopg = pytest.importorskip("psycopg")
