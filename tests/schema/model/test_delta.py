@@ -27,6 +27,7 @@ CREATE TABLE "\x01\x01app\x01inside" (a int);
 CREATE VIEW v1 AS SELECT 1 AS a; CREATE VIEW v2 AS SELECT a FROM v1;
 CREATE VIEW v3 AS SELECT 1 AS a; CREATE VIEW v4 AS SELECT a FROM v3;
 CREATE VIEW on_p AS SELECT id FROM p;
+CREATE EXTENSION citext SCHEMA app; CREATE EXTENSION pg_trgm;
 COMMENT ON TABLE p IS 'parents'; GRANT SELECT ON p TO bob;
 """
 
@@ -88,6 +89,11 @@ STATEMENTS = [
     "ALTER SCHEMA app RENAME TO moved",
     "DROP DATABASE other",
     "ALTER DATABASE other RENAME TO another",
+    "CREATE EXTENSION hstore SCHEMA empty",
+    "ALTER EXTENSION citext SET SCHEMA empty",
+    "DROP EXTENSION citext, pg_trgm",
+    "ALTER TABLE lone ADD COLUMN name citext",
+    "CREATE VIEW alike AS SELECT 'a'::text % 'b'::text AS a",
     "GRANT SELECT ON lone TO cy",
     "GRANT USAGE ON SCHEMA empty TO dee",
     "ALTER DEFAULT PRIVILEGES FOR ROLE cy IN SCHEMA empty GRANT SELECT ON TABLES TO dee",
