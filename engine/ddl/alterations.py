@@ -238,5 +238,6 @@ def check_expressions(before: Dictionary, made: Dictionary) -> None:
     """
     if made.views:
         ISO_LITERALS.run(compiler().check_views, before, made)
-    if any(getattr(made, part) != getattr(before, part) for part in ("tables", "indexes", "types", "routines")):
+    parts = "tables", "indexes", "types", "routines", "extensions"
+    if any(getattr(made, part) != getattr(before, part) for part in parts):
         ISO_LITERALS.run(compiler().check_definitions, before, made)

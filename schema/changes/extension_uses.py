@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.manifests import extensions, install_hint, listing
-from exdbsql.schema.base.stored_names import bare_name, split_name
+from exdbsql.schema.base.stored_names import bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.changes.routine_drops import without_uses
 from exdbsql.schema.changes.routine_uses import Use, described, entries_with
 from exdbsql.schema.changes.view_dependencies import resolver
@@ -95,6 +95,7 @@ def require_extensions(before: "Dictionary", made: "Dictionary") -> None:
 
     An operator class needs no extension, because stored indexes may name one without it.
     """
+    _require_free_names(before, made)
     for part, key, value, name in _missing(before, made):
         for one in declared_members(part, value):
             if one.extension == bare_name(name) and one.place != "index":
@@ -106,6 +107,20 @@ def require_extensions(before: "Dictionary", made: "Dictionary") -> None:
             for text in texts_of(part, value):
                 if _binds(made, text):
                     resolver().called_routines(text, _without(made, partial(_is_elsewhere, key)))
+
+
+def _require_free_names(before: "Dictionary", made: "Dictionary") -> None:
+    """Raise 42710 if a new type or relation has the name of an extension's type in the same schema."""
+    for part in ("types", "tables", "views") if made.extensions else ():
+        for key in getattr(before, part).changed_keys(entries := getattr(made, part)):
+            for folder in listing("types", bare_name(key)) if key in entries else ():
+                extension = made.extensions.get(stored_schema(split_name(key)[0], folder.name))
+                if (
+                    extension
+                    and extension.schema == schema_of(key)
+                    and not _is_temporary(made, part, key, entries[key])
+                ):
+                    raise ProgrammingError(f'type "{key}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
 def _missing(before: "Dictionary", made: "Dictionary") -> Iterator[tuple[str, Any, Any, str]]:

@@ -155,6 +155,7 @@ def _read_plain_type(current: AnyFunction, reader: TokenReader, token: Token) ->
     if found.is_array and token.value.startswith("_") and token.value[1:] in TYPES.by_short_name:
         LEVEL_1.refuse(f"the type name {token.value}")
     name = found.name
-    if token.value in TYPES.by_spelling and (name not in allow_list.TYPES or name in allow_list.EXPRESSION_ONLY_TYPES):
+    is_named = token.value in TYPES.by_spelling or token.value == "time"
+    if is_named and (name not in allow_list.TYPES or name in allow_list.EXPRESSION_ONLY_TYPES):
         LEVEL_1.refuse(f"the type {name}")
     return found

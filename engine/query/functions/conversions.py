@@ -61,7 +61,7 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
             result = _common_record(result, t)
         elif t.element is not None and result.element is not None and (t.name != result.name or t.element.is_record):
             result = array_of(common_type((result.element, t.element)) or TEXT)
-        elif t.name == result.name:
+        elif is_same_type(t, result):
             result = t.unconstrained
         elif can_convert_implicitly(t, result):
             result = result.unconstrained
@@ -119,10 +119,15 @@ def _wider_number(left: SqlType, right: SqlType) -> SqlType:
     return max(left, right, key=lambda t: _RANK[t.name]).unconstrained
 
 
+def is_same_type(one: SqlType, other: SqlType) -> bool:
+    """Whether two types differ only in their modifiers. A user's type may have the name of a folder's."""
+    return one.name == other.name and (one is other or folder_of(one) is folder_of(other))
+
+
 def can_convert_implicitly(source: SqlType, target: SqlType) -> bool:
     """Whether a value converts without being told to."""
-    if source.name == target.name or (source.is_text and target.is_text):
-        return folder_of(source) is folder_of(target)  # A user's type may have the name of a folder's.
+    if is_same_type(source, target) or (source.is_text and target.is_text):
+        return True
     if source.is_record and target.is_record:
         return _can_convert_row(source, target)
     if source.element is not None and target.element is not None:
@@ -170,7 +175,7 @@ def convert(expr: Expr, target: SqlType) -> Expr:
         source = expr.known_type
     if target == NAME and not source.is_text:
         expr, source = convert(expr, TEXT), TEXT
-    if source.name == target.name or (source.is_text and target.is_text and target != NAME):
+    if is_same_type(source, target) or (source.is_text and target.is_text and target != NAME):
         return expr
     if source.is_record and target.is_record:
         if not target.is_composite:
@@ -208,7 +213,7 @@ def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tupl
 
 
 def _array_conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tuple[str, Any], ...]]:
-    inner, checked, names = ("{0}", False, ()) if source.name == target.name else _conversion(source, target)
+    inner, checked, names = ("{0}", False, ()) if is_same_type(source, target) else _conversion(source, target)
     code = inner.replace("{0}", "e")
     if checked:
         name = f"coerce_{_identifier(target.unconstrained)}"

@@ -14,6 +14,7 @@ from exdbsql.engine.query.functions.conversions import (
     comparison_types,
     convert,
     is_padded,
+    is_same_type,
     promoted,
     retyped,
     with_fields,
@@ -325,7 +326,7 @@ def check_similar(context: StatementContext, node: syntax.Node, left: SqlType, r
         raise context.error(node, message, sqlstate.DATATYPE_MISMATCH)
     for (_, a), (_, b) in zip(first, second, strict=True):
         are_exact = all(t.is_numeric and not t.is_float for t in (a, b))
-        if not (a.name == b.name or are_exact or (a.is_text and b.is_text) or (a.is_float and b.is_float)):
+        if not (is_same_type(a, b) or are_exact or (a.is_text and b.is_text) or (a.is_float and b.is_float)):
             raise context.error(node, f"cannot compare dissimilar column types {a} and {b}", sqlstate.DATATYPE_MISMATCH)
         check_similar(context, node, a, b)
 
@@ -366,7 +367,7 @@ def cast(context: StatementContext, node: syntax.Node, arg: Expr, target: SqlTyp
     """``CAST(arg AS target)``."""
     if arg.type is None:
         arg = _read(context, node, arg, target)
-    elif arg.type.name != target.name:
+    elif not is_same_type(arg.type, target):
         try:
             arg = convert(arg, target)
         except TypeError:

@@ -112,11 +112,12 @@ def test_a_drop_conflicts_with_a_use_on_another_node(nodes):
         one.execute("DROP EXTENSION citext")
         other.execute("CREATE TABLE used (c citext)")
         other.commit()
-        with pytest.raises(exdbsql.ConflictError):
-            one.commit()
+        assert failure(one, "COMMIT").sqlstate == "2BP01"
+        one.execute("CREATE TABLE late (c citext)")
         run(other, "INSERT INTO used VALUES ('a'); DROP EXTENSION citext CASCADE")
         other.commit()
-        assert run(one, "SELECT used::text FROM used") == [("()",)]
+        assert failure(one, "COMMIT").sqlstate in ("40001", "42704")
+        assert run(one, "SELECT used::text, to_regclass('late') FROM used") == [("()", None)]
 
 
 def test_a_user_s_type_hides_a_built_in_one(tmp_path):

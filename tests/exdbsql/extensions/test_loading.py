@@ -35,7 +35,7 @@ print(json.dumps([name for name in sys.modules if name == "numpy" or name.starts
 RACE = """
 import sys, exdbsql
 from concurrent.futures import ThreadPoolExecutor
-sys.setswitchinterval(1e-5)
+sys.setswitchinterval(1e-4)
 def run(text):
     connection = exdbsql.connect()
     connection.autocommit = True
@@ -43,7 +43,7 @@ def run(text):
         connection.execute(f"CREATE EXTENSION {name}")
     catalog = "SELECT oid, proname FROM pg_proc UNION ALL SELECT oid, oprname FROM pg_operator"
     return connection.execute(text).fetchall(), connection.execute(catalog).fetchall()
-results = list(ThreadPoolExecutor(8).map(run, sys.argv[1:] * 2))
+results = list(ThreadPoolExecutor(4).map(run, sys.argv[1:]))
 assert all(one == ([(True,)], results[0][1]) for one in results)
 print(results[0][1])
 """

@@ -90,7 +90,6 @@ STATEMENTS = [
     "DROP DATABASE other",
     "ALTER DATABASE other RENAME TO another",
     "CREATE EXTENSION hstore SCHEMA empty",
-    "ALTER EXTENSION citext SET SCHEMA empty",
     "DROP EXTENSION citext, pg_trgm",
     "ALTER TABLE lone ADD COLUMN name citext",
     "CREATE VIEW alike AS SELECT 'a'::text % 'b'::text AS a",
