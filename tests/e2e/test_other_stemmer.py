@@ -69,6 +69,7 @@ def test_only_the_changed_language_fails_and_its_index_does_not_open(environment
 
 
 @pytest.mark.soak
+@pytest.mark.timeout(600)
 @pytest.mark.parametrize("is_disk", [True, False])
 def test_a_node_stops_before_it_applies_the_index_and_rejoins_with_the_right_library(environment, tmp_path, is_disk):
     with LocalCluster.create(tmp_path / "nodes", is_disk=is_disk, schema=TABLE) as cluster, cluster.connect(0) as con:

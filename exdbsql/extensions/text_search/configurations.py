@@ -14,6 +14,7 @@ from exdbsql.extensions.text_search.characters import lower
 from exdbsql.extensions.text_search.parser import Token
 from exdbsql.extensions.text_search.stemmers import FINGERPRINTS, stemmer
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import fold
 from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
@@ -122,9 +123,10 @@ _WITH_STOP_WORDS: Final = (
 )  # fmt: skip
 
 
+@text_cache(2**15)
 def _stem(language: str, word: str) -> str:
     lowered = lower(word)
-    if len(word.encode()) > _MAX_STEMMED_BYTES:
+    if len(word.encode(errors="replace")) > _MAX_STEMMED_BYTES:
         return lowered
     return "" if lowered in stop_words(language) else stemmer(language)(lowered) or lowered
 

@@ -21,7 +21,7 @@ _PLACES: Final = "".join(map(chr, range(1, MAX_POSITION + 1)))
 
 def is_too_long(token: str) -> bool:
     """Whether a token is ignored because of its size."""
-    return len(token) > MAX_LEXEME_BYTES // 4 and len(token.encode()) > MAX_LEXEME_BYTES
+    return len(token) > MAX_LEXEME_BYTES // 4 and len(token.encode(errors="replace")) > MAX_LEXEME_BYTES
 
 
 def _parsed(configuration: Configuration, text: str) -> Iterator[str]:

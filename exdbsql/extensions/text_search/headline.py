@@ -126,7 +126,9 @@ class _Document:
 
     def is_bad_end(self, i: int) -> bool:
         kind, text = self.tokens[i]
-        return (kind in _BAD_ENDS or len(text.encode()) <= self.options.short_word) and not self.is_interesting(i)
+        return (
+            kind in _BAD_ENDS or len(text.encode(errors="replace")) <= self.options.short_word
+        ) and not self.is_interesting(i)
 
     def covers(self) -> Iterator[tuple[int, int]]:
         limit = max(self.options.max_words * 10, 100) * max(self.options.max_fragments, 1)

@@ -7,7 +7,9 @@ A *place* is a position with its weight in the two bits above it, as in the bina
 import re
 import struct
 from collections.abc import Iterable, Iterator, Mapping
-from functools import total_ordering
+from functools import lru_cache, total_ordering
+from itertools import pairwise
+from operator import add
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
@@ -31,6 +33,7 @@ _ENTRY: Final = re.compile(
 )
 _BLANKS: Final = re.compile(f"[{SPACES}]*")
 _PLACE: Final = re.compile(r"0*([1-9][0-9]*+)[0-9dD]*+(?:([a-cA-C*])[0-9]*)?")
+_NOT_TEXT: Final = re.compile(r"[\0\ud800-\udfff]")
 _ESCAPE: Final = re.compile(r"\\(.)", re.DOTALL)
 _ESCAPE_OR_QUOTE: Final = re.compile(r"[\\'](.)", re.DOTALL)
 
@@ -46,11 +49,11 @@ def too_large(message: str) -> DataError:
 
 
 def checked_lexeme(lexeme: str) -> str:
-    """Return the lexeme. Raises DataError if it is too long or contains U+0000."""
+    """Return the lexeme. Raises DataError if it is too long or is not valid text."""
+    if _NOT_TEXT.search(lexeme):
+        raise DataError("a lexeme cannot contain U+0000 or a surrogate", sqlstate=sqlstate.CHARACTER_NOT_IN_REPERTOIRE)
     if (size := len(lexeme.encode())) > MAX_LEXEME_BYTES:
         raise too_large(f"word is too long ({size} bytes, max {MAX_LEXEME_BYTES} bytes)")
-    if "\0" in lexeme:
-        raise DataError("a lexeme cannot contain U+0000", sqlstate=sqlstate.CHARACTER_NOT_IN_REPERTOIRE)
     return lexeme
 
 
@@ -68,6 +71,20 @@ def ordered_places(places: Iterable[int]) -> str:
     """The stored form of any places. A repeated position keeps its highest weight."""
     by_position = {place & MAX_POSITION: place for place in sorted(places)}
     return "".join([chr(by_position[position]) for position in sorted(by_position)[:MAX_PLACES]])
+
+
+@lru_cache(4096)
+def _encoded_places(places: str) -> bytes:
+    """What follows a lexeme in the binary form."""
+    return struct.pack(f"!xH{len(places)}H", len(places), *map(ord, places))
+
+
+@lru_cache(4096)
+def _decoded_places(data: bytes) -> str:
+    places = struct.unpack(f"!{len(data) // 2}H", data)
+    if len(places) > MAX_PLACES or any(a & MAX_POSITION >= b & MAX_POSITION for a, b in pairwise((0, *places))):
+        raise ValueError(f"a lexeme has at most {MAX_PLACES} positions, which ascend from 1")
+    return "".join(map(chr, places))
 
 
 @total_ordering
@@ -116,29 +133,24 @@ class TsVector(TypedValue):
         """Read the binary form. Raises ValueError or `struct.error` if it is malformed."""
         entries: dict[str, str] = {}
         at = 4
-        for _ in range(struct.unpack_from("!I", data)[0]):
-            end = data.index(0, at)
-            lexeme, count = data[at:end].decode(), struct.unpack_from("!H", data, end + 1)[0]
-            places = struct.unpack_from(f"!{count}H", data, end + 3)
-            previous = 0
-            for place in places:
-                if previous >= (previous := place & MAX_POSITION):
-                    raise ValueError("the positions of a tsvector must ascend from 1")
-            if count > MAX_PLACES or end - at > MAX_LEXEME_BYTES or lexeme in entries:
-                raise ValueError("invalid lexeme in a tsvector")
-            entries[lexeme] = "".join(map(chr, places))
-            at = end + 3 + 2 * count
-        if at != len(data):
-            raise ValueError("extra bytes after a tsvector")
+        try:
+            for _ in range(count := struct.unpack_from("!I", data)[0]):
+                end = data.index(0, at)
+                after = end + 3 + (data[end + 1] << 9 | data[end + 2] << 1)
+                entries[data[at:end].decode()] = _decoded_places(data[end + 3 : after])
+                at = after
+        except IndexError:
+            raise ValueError("truncated tsvector") from None
+        if at != len(data) or len(entries) != count:
+            raise ValueError("malformed tsvector")
+        for lexeme in entries if at > MAX_LEXEME_BYTES else ():
+            checked_lexeme(lexeme)
         return cls.of(entries)
 
     def to_bytes(self) -> bytes:
         """The binary form."""
-        entries = [
-            lexeme.encode() + b"\0" + (chr(len(places)) + places).encode("utf-16-be", "surrogatepass")
-            for lexeme, places in self.entries()
-        ]
-        return len(entries).to_bytes(4) + b"".join(entries)
+        lexemes = self.words.encode().split(b"\0")[1:-1]
+        return len(lexemes).to_bytes(4) + b"".join(map(add, lexemes, map(_encoded_places, self.places.split("\0"))))
 
     @property
     def type_name(self) -> str:

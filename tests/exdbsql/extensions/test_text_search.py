@@ -139,6 +139,13 @@ def test_limits(con, call, sqlstate):
     assert raised.value.sqlstate == sqlstate
 
 
+@pytest.mark.parametrize("kind", ["tsvector", "tsquery"])
+@pytest.mark.parametrize("text", ["a\0b", "a\ud800"], ids=["null", "surrogate"])
+def test_a_lexeme_is_valid_text(con, kind, text):
+    with pytest.raises(exdbsql.DataError):
+        con.execute(f"SELECT CAST(? AS {kind})", (text,))
+
+
 def test_own_configurations_are_refused_by_name(con):
     with pytest.raises(exdbsql.NotSupportedError, match="(?i)text search"):
         con.execute("CREATE TEXT SEARCH CONFIGURATION own (COPY = english)")
