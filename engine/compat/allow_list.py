@@ -50,7 +50,8 @@ NODES: Final = _classes("""
 Alias Array ArrayQuery Between BitString Boolean
 Call(schema,is_sql_form,is_star,is_distinct,is_variadic,is_within_group,order,filter,over) Case Cast(is_literal)
 Collate ColumnDefinition(type) ColumnRef CommonTable Default DerivedTable Exists Field Frame FrameBound FunctionTable
-GroupingSet InList InQuery Index Into IsDistinct IsJson IsNull IsTruth Join(on,using,is_natural,is_parenthesized,end)
+GroupingSet InList InQuery Index Into IsDistinct(is_symbol) IsJson IsNull IsTruth
+Join(on,using,is_natural,is_parenthesized,end)
 Like Logical NamedArgument NamedWindow Not Null Number Operator Parameter Prefix Quantified Row
 Select(with_,order,limit,offset,with_ties,targets,is_distinct,distinct_on,into,from_,where,group,is_group_distinct,having,windows)
 SetOperation(with_,order,limit,offset,with_ties) SortKey Star String Subquery Subscript TableFunction TableRef(only)

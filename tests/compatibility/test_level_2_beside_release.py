@@ -28,6 +28,7 @@ CREATE TABLE widened (id int GENERATED ALWAYS AS IDENTITY); ALTER TABLE widened 
 CREATE UNIQUE INDEX i ON t (a); CREATE SEQUENCE s; CREATE VIEW v AS SELECT id FROM t
 """
 LEVEL_1 = [
+    "CREATE TABLE alike (f boolean, n int, CHECK (f <=> n > 3))",
     "CREATE EXTENSION IF NOT EXISTS plpgsql WITH SCHEMA pg_catalog",
     "CREATE TABLE o1 (id int REFERENCES t, c text, d text DEFAULT lower('X')) /* feature level 2 */",
     "ALTER TABLE o1 ADD n int, ALTER c TYPE varchar(9) USING upper(c)",
@@ -85,6 +86,9 @@ LEVEL_2 = [
     "ALTER TABLE t ALTER twice DROP EXPRESSION",
     "ALTER TABLE t * ALTER b SET DEFAULT 'x'",
     "ALTER SEQUENCE counter SET LOGGED",
+    "CREATE RECURSIVE VIEW ones (n) AS SELECT 1",
+    "CREATE VIEW two AS SELECT 1 OPERATOR(public.+) 1 AS n",
+    "CREATE VIEW days AS SELECT isempty(daterange(NULL, NULL))",
     "ALTER TABLE o1 ALTER n TYPE bigint USING o1.id",
     "ALTER TABLE o1 ALTER c TYPE bool USING n IS NOT NULL",
     *LOGGED_BY_THE_RELEASE,

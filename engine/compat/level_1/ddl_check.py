@@ -33,6 +33,8 @@ _FORMS: Final = {
     "* after the name of a table": r"(alter table (if exists )?|create (unique )?index [^(]*\bon )\S+ (\. \S+ )*\*",
     "ALTER SEQUENCE ... SET LOGGED": r"alter sequence .* set (un)?logged$",
     "ALTER DEFAULT PRIVILEGES for functions": r"(as role .*)?alter default privileges .* on (functions|routines) ",
+    "CREATE RECURSIVE VIEW": r"create (or replace )?(\w+ ){0,2}recursive view ",
+    "an operator outside pg_catalog": r".*\boperator \( (?!pg_catalog )\S+ \. [^\w']",
     "ALTER EXTENSION": r"alter extension ",
     "this form of CREATE EXTENSION": r"create extension (?!(if not exists plpgsql( with schema pg_catalog)?"
     r"|if not exists pg_stat_statements( with schema public)?|pg_stat_statements)$)",

@@ -37,6 +37,7 @@ def with_tokens(reader: Reader, tokens: list[Token]) -> Reader:
     """A reader for the same statement with other tokens."""
     made = LenientReader(reader.text, tokens)
     made.placeholders = reader.placeholders
+    made.distances = None  # <=> is no distance.
     return made
 
 
