@@ -76,7 +76,7 @@ def is_brief(parts: Any, *, is_nested: bool = False) -> bool:
     """
     for part in walk(parts):
         if isinstance(part, Call):
-            if is_nested and _has_no_effects(part):
+            if (is_nested or part.is_quick) and _has_no_effects(part):
                 continue
             if part.name not in _BRIEF_CALLS or "txn" in part.template or not _has_simple_types(part):
                 return False

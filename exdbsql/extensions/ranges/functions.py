@@ -73,8 +73,16 @@ def _types(kind: type[Range]) -> tuple[SqlType, SqlType]:
 def _functions(kind: type[Range]) -> Iterator[Function]:
     (one, many), element = _types(kind), kind.subtype
     names = (("kind", kind), ("construct", _construct))
-    yield Function(one.name, (element, element), one, "kind.of({0}, {1})", strict=False, names=names[:1])
-    yield Function(one.name, (element, element, TEXT), one, "construct(kind, {0}, {1}, {2})", strict=False, names=names)
+    yield Function(one.name, (element, element), one, "kind.of({0}, {1})", strict=False, names=names[:1], is_quick=True)
+    yield Function(
+        one.name,
+        (element, element, TEXT),
+        one,
+        "construct(kind, {0}, {1}, {2})",
+        strict=False,
+        names=names,
+        is_quick=True,
+    )
     yield Function(one.name, (one,), one, "{0}")  # A cast in the form of a call.
     yield Function("range_merge", (many,), one, "kind({0}.start, {0}.end)", names=names[:1])
     yield Function.by("range_merge", (one, one), one, values.merged)
