@@ -4,7 +4,7 @@ A search holds a mutex and sees the newest values. Their rows are found through 
 """
 
 from collections.abc import Callable, Container, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
 from exdbsql.engine.mvcc.disposal import LARGE
@@ -19,6 +19,9 @@ from exdbsql.schema.values.spans import Comparison, ConflictSet, Span
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
+
+_VALUE_BYTES: Final = 128
+"""What a value takes in a `ConflictSet`: its tuple, and an entry of a chain."""
 
 
 class SearchedEntries:
@@ -150,6 +153,10 @@ class ExclusionIndex(ComputedIndex):
         entries = self.entries
         assert isinstance(entries, SearchedEntries)
         return [] if value is OUTSIDE else entries.conflicting(value)
+
+    def size(self) -> int:
+        """Estimate the bytes of the entries."""
+        return super().size() + _VALUE_BYTES * len(self.buckets)
 
     def conflict(self, left: Any, right: Any) -> bool:
         """Whether rows with these values exclude each other."""

@@ -6,7 +6,8 @@ transaction is aborted if:
 1. The log changed a key that it wrote, after its snapshot position.
 2. Its snapshot is more than `WINDOW` positions old, and so outside the history.
 3. One of its tables was dropped, has a different shape, or was rewritten or got a trigger after its snapshot.
-4. Another row has one of its unique values at this position. This check is deterministic and has no false conflicts.
+4. Another row has one of its unique values at this position, or excludes one of its rows. This check is deterministic
+   and has no false conflicts.
 5. It would violate a foreign key at this position, with a value that it has not waived
    (:mod:`exdbsql.engine.txn.foreign_key_checks`).
 6. It is SERIALIZABLE, and the log changed data that it read (:mod:`exdbsql.engine.txn.serialized_read_set`). This rule

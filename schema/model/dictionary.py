@@ -363,7 +363,11 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     unenforced = {
         name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
     }
+    indexes = [index for _, index in sorted(dictionary.indexes.items())]
+    # Nor can they read the method of an index or an EXCLUDE constraint.
+    simple = [replace(index.as_btree(), exclusion=None) for index in indexes] if for_client else indexes
     return {
+        **({"declared_indexes": list(map(index_to_wire, indexes))} if simple != indexes else {}),
         **({"unenforced": sorted(unenforced)} if unenforced else {}),
         **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
         **({"extensions": extensions} if extensions else {}),
@@ -375,7 +379,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
         "next_table_id": dictionary.next_table_id,
         "types": [type_to_wire(made) for _, made in sorted(dictionary.types.items())],
         "tables": [table_to_wire(table) for _, table in sorted(dictionary.tables.updated(unenforced).items())],
-        "indexes": [index_to_wire(index) for _, index in sorted(dictionary.indexes.items())],
+        "indexes": list(map(index_to_wire, simple)),
         "sequences": [sequence_to_wire(made) for _, made in sorted(dictionary.sequences.items())],
         "views": [view_to_wire(view) for _, view in sorted(dictionary.views.items())],
         "comments": sorted([key.kind, key.name, key.part, text] for key, text in dictionary.comments.items()),
@@ -389,7 +393,7 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
         tables = [table_from_wire(table, types) for table in packed["tables"]]
         unenforced = set(packed.get("unenforced", ()))
         tables = [replace(one, enforces_references=False) if one.name in unenforced else one for one in tables]
-        indexes = [index_from_wire(index) for index in packed["indexes"]]
+        indexes = [index_from_wire(index) for index in packed.get("declared_indexes", packed["indexes"])]
         sequences = [sequence_from_wire(one) for one in packed["sequences"]]
         views = [view_from_wire(view) for view in packed["views"]]
         routines = map(routines_from_wire, packed.get("routines", ()))

@@ -49,6 +49,8 @@ LOGGED_BY_THE_RELEASE = [
 LEVEL_2 = [
     'CREATE EXTENSION IF NOT EXISTS "plpgsql"',
     "ALTER TABLE t ADD UNIQUE USING INDEX i",
+    "CREATE TABLE once (a int, EXCLUDE (a WITH =))",
+    "ALTER TABLE w ADD EXCLUDE (a WITH =)",
     "CREATE TYPE pair AS (a int)",
     "CREATE TABLE of_rows (r w[])",
     "ALTER TABLE keyless ADD r w",

@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import exdbsql
+from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 from waiting import DEADLINE_S, eventually
 
 BOOK = "INSERT INTO b VALUES (?, ?, int4range(?, ?))"
@@ -252,3 +253,27 @@ def test_rows_with_a_null_part_are_found(database):
 def test_a_distributed_table_is_refused(database):
     statement = "CREATE DISTRIBUTED TABLE spread (id integer PRIMARY KEY, EXCLUDE (id WITH =))"
     assert outcome(session(database).execute, statement) == "0A000"
+
+
+@pytest.mark.parametrize("constraint", ["UNIQUE (room)", "EXCLUDE (room WITH =)"])
+def test_a_row_written_on_the_snapshot_before_a_routine_is_checked_at_the_commit(database, constraint):
+    con = session(database)
+    con.autocommit = True
+    con.execute(f"ALTER TABLE b ADD {constraint}")
+    transaction = database.engine.begin(isolation="read committed")
+    transaction.suspend()
+    con.execute("INSERT INTO b VALUES (1, 7)")
+    transaction.refresh()
+    transaction.resume(None)
+    transaction.insert(transaction.table("b"), (2, 7, None))
+    transaction.end_statement()
+    transaction.catch_up()
+    with pytest.raises(exdbsql.IntegrityError):
+        transaction.commit()
+
+
+def test_clients_get_the_constraint_apart_from_the_indexes_that_released_ones_read(database):
+    dictionary = database.engine.dictionary
+    packed = dictionary_to_wire(dictionary, for_client=True)
+    assert dictionary_from_wire(packed).indexes["once"] == dictionary.indexes["once"]
+    assert {len(index) for index in packed["indexes"]} == {7}
