@@ -67,21 +67,34 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
 
 def identifier_variable(context: StatementContext, node: syntax.Expression, value: Expr) -> Expr:
     """A routine's variable of a type such as ``regclass``, which holds a name, as an OID where its place needs one."""
-    if value.type is None or value.type.name not in IDENTIFIER_TYPES or value.type == REGPROC:
+    if not _holds_name(value.type):
         return value
     match parent := _consumer(context, node):
-        case syntax.Operator(op="=" | "<>") | syntax.InList() | syntax.InQuery():
+        case syntax.InList() | syntax.InQuery():
             is_oid = not any(isinstance(one, syntax.String) or _called(one) == "pg_typeof" for one in children(parent))
         case syntax.Cast():
             is_oid = system_type_name(parent.type) in ("oid", "int", "int4", "integer", "int8", "bigint")
         case _:
             is_oid = _called(parent) in SIGNATURES
-    return _converted(context, value, value.type.name, "oid") if is_oid else value
+    return _converted(context, value, value.known_type.name, "oid") if is_oid else value
+
+
+def compared_identifiers(context: StatementContext, left: Expr, right: Expr) -> tuple[Expr, Expr]:
+    """The operands of a comparison. A routine's value of a type such as ``regclass`` meets an OID as an OID."""
+    if right.type == OID and _holds_name(left.type):
+        return _converted(context, left, left.known_type.name, "oid"), right
+    if left.type == OID and _holds_name(right.type):
+        return left, _converted(context, right, right.known_type.name, "oid")
+    return left, right
+
+
+def _holds_name(t: SqlType | None) -> bool:
+    return t is not None and t.name in IDENTIFIER_TYPES and t != REGPROC and t.definition is not None
 
 
 def identifier_argument(context: StatementContext, value: Expr, target: SqlType) -> Expr:
     """An OID as the name that a routine's parameter of a type such as ``regclass`` holds."""
-    is_needed = value.type == OID and target.name in IDENTIFIER_TYPES and target != REGPROC
+    is_needed = value.type == OID and _holds_name(target)
     return replace(_converted(context, value, target.name, "name"), type=target) if is_needed else value
 
 
