@@ -51,7 +51,9 @@ class ReplayCost:
                 cost_s += len(store.rows) * ROW_S
             for index in store.indexes.values():
                 if index not in self._row_s:
-                    self._row_s[index] = ROW_S + (_expression_s(index, store) if index.is_computed else 0.0)
+                    self._row_s[index] = ROW_S + (
+                        _expression_s(index, store) if index.is_computed or index.is_inverted else 0.0
+                    )
                     cost_s += len(store.rows) * self._row_s[index]
         self.total_s += cost_s
 
@@ -65,11 +67,13 @@ class ReplayCost:
 
 
 def _expression_s(index: Index, store: TableStore) -> float:
-    """The least time that the index's expressions take for one of a few rows."""
+    """The least time that the index's expressions and terms take for one of a few rows."""
     times: list[float] = []
     for row in islice(store.rows.values(), SAMPLE_ROWS):
         began = thread_time()
-        index.value_of(row)
+        value = index.value_of(row)
+        if index.is_inverted and index.holds(value):
+            index.new_entries(is_ordered=True).add(value, 0)
         times.append(thread_time() - began)
         if len(times) > 1 and sum(times) > SAMPLE_S:
             break

@@ -12,6 +12,7 @@ from exdbsql.engine.builds import pacing, slices
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
 from exdbsql.engine.builds.table_build import Conversion
 from exdbsql.engine.mvcc import disposal
+from exdbsql.engine.mvcc.operator_classes import Term
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed, succeeding
 from exdbsql.schema.base.steps import run_steps
@@ -130,6 +131,19 @@ def test_an_index_follows_commits(make_database, text):
             for key, row in store.rows_at(reader.snapshot).items():
                 if index.holds(value := index.value_of(row)):
                     assert (key, row) in reader.seek_items(index, value) or index.is_null(value)
+
+
+def test_an_inverted_index_follows_commits(make_database):
+    for seed in range(8):
+        db = make_database(TABLE, debug=False)
+        store, writer = db.tables["t"], Writer(db, Random(seed))
+        made = db.dictionary.with_all(parse_ddl("CREATE INDEX i ON t USING gin (word, (ARRAY[few, many]))"))
+        reader = db.begin()
+        writer.write()
+        index = rehearsed(db, writer, lambda builder: build_index(store, made.indexes["i"], made, builder=builder))  # noqa: B023
+        index.check()
+        found = reader.search(store, [(index, [(1, Term(1))])], 1000, False)
+        assert {row for row in store.rows_at(reader.snapshot).values() if row[1] == 1} <= set(found), seed
 
 
 @pytest.mark.parametrize("key", KEYS)
