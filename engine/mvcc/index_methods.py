@@ -3,6 +3,7 @@
 A built-in type that has an order needs no class: every method in `BUILT_IN_METHODS` accepts it under any class name.
 """
 
+import re
 from collections.abc import Container, Iterator, Sequence
 from typing import Final
 
@@ -14,6 +15,7 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef
 from exdbsql.schema.types.sql_types import SqlType
 
+_MAX_SIGNATURE_BYTES: Final = 2024
 _ALSO_ACCEPTED_AS: Final = {"character varying": "text", "cidr": "inet"}
 
 
@@ -73,8 +75,21 @@ def column_classes(index: IndexDef, types: Sequence[SqlType]) -> list[OperatorCl
             raise missing_class(method, column.operator_class, kind)
         if found is not None and found.check is not None:
             found.check(kind, dict(index.options))
+        if found is not None and column.class_sql.endswith(")"):
+            _check_parameters(method, column.class_sql.partition("(")[2][:-1])
         classes.append(found)
     return classes
+
+
+def _check_parameters(method: str, parameters: str) -> None:
+    """The only parameter of a class is the length of GiST's signatures, which an inverted index does not need."""
+    length = re.fullmatch(r"siglen='?([0-9]{1,4})'?", parameters)
+    if method != "gist" or length is None or not 1 <= int(length[1]) <= _MAX_SIGNATURE_BYTES:
+        raise ProgrammingError(
+            f"invalid operator class parameters: {parameters}",
+            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
+            hint=f"A GiST class takes siglen from 1 to {_MAX_SIGNATURE_BYTES}.",
+        )
 
 
 def _needs_no_class(method: str, kind: SqlType) -> bool:
