@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder import field_domains, records, rows, texts
+from exdbsql.engine.query.binder.catalog_functions import compared_identifiers
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import is_extension_type, resolve
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
@@ -29,7 +30,8 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
     if comparison is not None:
         if rows.has_fields(binder, node.left) or rows.has_fields(binder, node.right):
             return rows.comparison(binder, node, comparison)
-        return operators.comparison(binder.context, node, comparison, binder.bind(node.left), binder.bind(node.right))
+        sides = compared_identifiers(binder.context, binder.bind(node.left), binder.bind(node.right))
+        return operators.comparison(binder.context, node, comparison, *sides)
     chain = [node]
     while isinstance(below := chain[-1].left, syntax.Operator) and below.op not in operators.COMPARISONS:
         chain.append(below)
