@@ -10,7 +10,7 @@ from .suite import Suite
 
 MODULES = (
     *("basic", "queries", "lookup", "expressions", "aggregation", "annotations", "model_fields"),
-    *("transactions", "select_for_update", "schema", "migrations"),
+    *("transactions", "select_for_update", "schema", "migrations", "postgres_tests"),
 )
 
 

@@ -19,11 +19,8 @@ def pytest_addoption(parser):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_sessionstart():
-    """Keep the suite's setup from installing citext and hstore. No test of the compliance suite needs them."""
     from sqlalchemy.dialects import registry
-    from sqlalchemy.dialects.postgresql import provision
 
-    provision._extensions.clear()
     # The suite recognizes an asyncio driver by its URL.
     registry.register("postgresql.exdbsql_async", "exdbsql.integrations.sqlalchemy.dialect", "AsyncDialect")
 
