@@ -5,7 +5,9 @@ import json
 import os
 import traceback
 import unittest
+from unittest import mock
 
+from django.contrib.postgres.operations import BloomExtension
 from django.test import SimpleTestCase
 from django.test.runner import DiscoverRunner
 from django.test.utils import iter_test_cases
@@ -73,6 +75,19 @@ class Result(unittest.TextTestResult):
 class Runner(DiscoverRunner):
     def get_resultclass(self):
         return Result
+
+    def setup_databases(self, **kwargs):
+        """Omit the extension bloom if the server lacks it. Otherwise no test of postgres_tests could start."""
+        install = BloomExtension.database_forwards
+
+        def install_if_available(operation, label, editor, *states):
+            with editor.connection.cursor() as cursor:
+                cursor.execute("SELECT 1 FROM pg_available_extensions WHERE name = 'bloom'")
+                if cursor.rowcount:
+                    install(operation, label, editor, *states)
+
+        with mock.patch.object(BloomExtension, "database_forwards", install_if_available):
+            return super().setup_databases(**kwargs)
 
     def build_suite(self, *args, **kwargs):
         """Omit the tests for which Django forbids queries, because they would inflate the pass rate."""
