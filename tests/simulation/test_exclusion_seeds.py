@@ -91,13 +91,17 @@ class BookingWorld(LockWorld):
         self.sessions += [BookingSession(self, node, number) for number in range(SESSIONS)]
 
 
-@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 40), marks=pytest.mark.soak)], ids=["few", "many"])
+@pytest.mark.parametrize(
+    "seeds",
+    [pytest.param(range(2), marks=pytest.mark.slow), pytest.param(range(2, 40), marks=pytest.mark.soak)],
+    ids=["few", "many"],
+)
 def test_no_node_has_a_double_booking(seeds):
     for seed in seeds:
         run_seed(seed, machine=Migrations if seed % 2 else Bookings, disks=seed % 4 > 1)
 
 
-@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 100), marks=pytest.mark.soak)], ids=["few", "many"])
+@pytest.mark.parametrize("seeds", [range(1), pytest.param(range(1, 100), marks=pytest.mark.soak)], ids=["few", "many"])
 def test_overlapping_ranges_have_one_holder(seeds):
     for seed in seeds:
         BookingWorld(seed).run()
