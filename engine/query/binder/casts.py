@@ -78,7 +78,7 @@ def array_for(binder: ExpressionBinder, node: syntax.Array, target: SqlType) -> 
         for e in node.elements
     ]
     is_uniform = len({e.type for e in elements}) == 1 and not any(map(is_relative_constant, elements))
-    if not is_uniform:
+    if not is_uniform or any(isinstance(e, syntax.Parameter) for e in node.elements):
         nested = any(e.type is not None and e.type.is_array for e in elements)
         elements = [operators.cast(binder.context, node, e, target if nested else target.element) for e in elements]
     return structures.array_of_elements(binder, node, elements)

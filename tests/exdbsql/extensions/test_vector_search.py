@@ -129,6 +129,11 @@ def test_only_candidates_are_measured(shared, monkeypatch):
     assert 3 <= len(calls) < 40
 
 
+def test_parameters_in_an_array_take_the_type_of_its_cast(shared):
+    query = "SELECT ARRAY[?, ?]::vector[]::text, ARRAY[?, ?]::integer[]::text"
+    assert shared.execute(query, [[1.5, 2], "[3]", "4", "5"]).fetchall() == [('{"[1.5,2]",[3]}', "{4,5}")]
+
+
 def test_other_dimensions_are_an_error(shared):
     with pytest.raises(exdbsql.DataError, match="different vector dimensions 4 and 1"):
         shared.execute("SELECT id FROM item ORDER BY v <-> '[1]' LIMIT 1").fetchall()
