@@ -1,3 +1,5 @@
+"""The journey of Synapse."""
+
 import json
 import os
 import sys

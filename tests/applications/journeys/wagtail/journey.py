@@ -1,3 +1,5 @@
+"""The journey of Wagtail."""
+
 from django.contrib.auth.models import User
 from django.test import Client
 from home.models import HomePage

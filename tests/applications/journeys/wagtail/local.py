@@ -1,3 +1,5 @@
+"""The local settings of the Wagtail site."""
+
 import os
 
 DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": os.environ["PGDATABASE"]}}
