@@ -20,7 +20,7 @@ from exdbsql.schema.values.spans import Comparison, ConflictSet, Span
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
 
-_VALUE_BYTES: Final = 128
+_VALUE_BYTES: Final = 144
 """What a value takes in a `ConflictSet`: its tuple, and an entry of a chain."""
 
 

@@ -21,7 +21,7 @@ def index_bytes(transaction: Any, table: str, index: str | None = None) -> int:
     entries = len(rows) if key is not None and index in (None, key.name) else 0
     postings: int = 0
     for one in store.indexes.values():
-        if one.is_inverted:
+        if one.is_inverted or one in store.exclusions:
             postings += one.size() if index in (None, one.name.removesuffix(COMPANION)) else 0
         elif index in (None, one.name) and (key is None or one.name != key.name):
             entries += len(rows) if one.where is None else sum(one.value_of(row) is not OUTSIDE for row in rows)

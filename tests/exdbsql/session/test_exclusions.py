@@ -277,3 +277,8 @@ def test_clients_get_the_constraint_apart_from_the_indexes_that_released_ones_re
     packed = dictionary_to_wire(dictionary, for_client=True)
     assert dictionary_from_wire(packed).indexes["once"] == dictionary.indexes["once"]
     assert {len(index) for index in packed["indexes"]} == {7}
+
+
+def test_the_size_of_the_index_includes_its_search_structure(database):
+    sizes = session(database).execute("SELECT pg_relation_size('once'), pg_relation_size('b_pkey')").fetchone()
+    assert sizes[0] > 2 * sizes[1] > 0
