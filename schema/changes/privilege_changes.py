@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
@@ -177,7 +178,7 @@ class _Changes(RoleChanges):
         found = [one for one in routines_in(self.dictionary, schemas) if one.kind in _ROUTINE_WORDS[action.kind]]
         for name in action.routines:
             if split_name(name.name)[1] in (*SYSTEM_SCHEMAS, TEMPORARY_SCHEMA) or (
-                not matching(self.dictionary, name) and resolver().is_built_in_function(bare_name(name.name))
+                not matching(self.dictionary, name) and self._is_registered(name.name)
             ):
                 self.notices.append(
                     "NOTICE: privileges on built-in and temporary functions are not supported, skipping"
@@ -185,6 +186,11 @@ class _Changes(RoleChanges):
             else:
                 found.append(find_routine(self.dictionary, name))
         return [one.key for one in found]
+
+    def _is_registered(self, function: str) -> bool:
+        database, _, own = split_name(function)
+        folders = (stored_schema(database, one.name) for one in listing("functions", own))
+        return resolver().is_built_in_function(own) or any(one in self.dictionary.extensions for one in folders)
 
     def _grantor(self, key: ObjectKey, wanted: Sequence[str]) -> tuple[str, Sequence[str]]:
         """The user's role with the most of the wanted grant options, and those options."""

@@ -117,6 +117,8 @@ class ResolvingReader(TokenReader):
             if wanted.arguments is None and wanted.kind != "support" and len({one.signature for one in found}) > 1:
                 raise not_unique(wanted._replace(name=parts[-1]))
             stored = found[0].name if found else parts[-1] if wanted.kind == "support" else stored
+            if not found and stored == parts[-1] and listing("functions", stored):
+                self.replacements[start, end] = f" {quote_name(stored)} "
         self.note_name(stored, parts, start, end)
         return stored
 

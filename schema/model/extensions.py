@@ -65,6 +65,12 @@ def mentioned_members(text: str) -> Iterator[tuple[Manifest, str]]:
         yield from ((one, token.value) for one in found if one.version)
 
 
+def is_member_call(text: str) -> bool:
+    """Whether a stored expression begins with the call of a function that an extension lists."""
+    schema, _, name = text.partition("(")[0].partition(".")
+    return schema == "pg_catalog" and any(one.version for one in listing("functions", name))
+
+
 def with_shown_members(text: str, names: "Names") -> str:
     """Stored text in which the types and functions of folders are named as the session would name them."""
     tokens = tokenize(text) if "pg_catalog." in text else []

@@ -14,6 +14,7 @@ from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, sibling_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
+from exdbsql.schema.model.extensions import is_member_call
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.table import ORDERED_METHODS, Check, ForeignKey, IndexColumn, IndexDef, Table, UniqueKey
@@ -119,7 +120,8 @@ def _part_name(column: IndexColumn) -> str:
     """What a part of an index gives to its chosen name: the column, the function that is called, or ``expr``."""
     if column.expression is None:
         return column.name
-    root = next(trees(column.expression))[1] if SEPARATOR in column.expression else None
+    is_stored = SEPARATOR in column.expression or is_member_call(column.expression)
+    root = next(trees(column.expression))[1] if is_stored else None
     return bare_name(root.name) if isinstance(root, nodes.Call) else called_function(column.expression) or "expr"
 
 

@@ -20,7 +20,7 @@ CREATE EXTENSION pg_trgm; CREATE EXTENSION btree_gin; CREATE EXTENSION btree_gis
 SELECT format('COMMENT ON EXTENSION %I IS ''x''', extname) FROM pg_extension WHERE extname <> 'plpgsql' \\gexec
 CREATE DOMAIN email AS citext CHECK (VALUE IS NOT NULL);
 CREATE TABLE t (
-    id uuid PRIMARY KEY DEFAULT ext.uuid_generate_v4(), name citext DEFAULT 'x', mail email, tags ext.hstore, n int,
+    id uuid PRIMARY KEY DEFAULT ext.uuid_generate_v4(), name citext DEFAULT 'x' CHECK (name <> 'root'), mail email, tags ext.hstore, n int,
     body text CHECK (similarity(body, 'spam') < 1), hash bytea GENERATED ALWAYS AS (digest(body, 'md5')) STORED,
     during daterange, words tsvector, flags bit(2)
 );
@@ -28,6 +28,7 @@ CREATE INDEX by_body ON t USING gin (body gin_trgm_ops, n) WITH (fastupdate = of
 CREATE INDEX by_tags ON t USING gin (tags);
 CREATE INDEX by_words ON t USING gin (to_tsvector('english', body));
 CREATE INDEX by_time ON t USING gist (n, during);
+CREATE INDEX ON t ((tags OPERATOR(ext.->) 'a'), similarity(body, 'a')) WHERE body <-> 'a' < '1' AND name ~ 'a';
 CREATE FUNCTION keys(ext.hstore) RETURNS citext[] RETURN ext.akeys($1)::citext[];
 INSERT INTO t VALUES (ext.uuid_nil(), 'Ann', 'a@b', 'a=>1', 1, 'text', DEFAULT, '[2000-01-01,)', 'a:1', '01');
 """

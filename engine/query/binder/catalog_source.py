@@ -91,7 +91,7 @@ class BoundSource(CatalogSource):
         binder, nodes = bind_stored(self._parsed, text, table)
         items = list(_items(text))
         if len(items) == 1:
-            return shown_text(deparse(binder, nodes[0], text, pretty=pretty) if nodes else text, self.names)
+            return shown_text(deparse(binder, nodes[0], text, self.names, pretty=pretty) if nodes else text, self.names)
         return ", ".join(self.expression_sql(part, table, pretty) for part in items)
 
     def value_sql(self, text: str, target: SqlType) -> str:
@@ -104,7 +104,7 @@ class BoundSource(CatalogSource):
 
     def condition_sql(self, text: str, relation: str, pretty: bool = False) -> str:
         binder, (node,) = self._parsed(text, self.tables.get(relation), ("old", "new"))
-        return shown_text(deparse(binder, node, text, pretty=pretty), self.names)
+        return shown_text(deparse(binder, node, text, self.names, pretty=pretty), self.names)
 
     def body_sql(self, routine: Routine) -> str:
         if routine.body_form == "atomic":
@@ -117,7 +117,7 @@ class BoundSource(CatalogSource):
         )
         for slot, t in zip(binder.context.slots, types, strict=False):
             slot.type = t
-        return f"RETURN {shown_text(deparse(binder, node, routine.body, pretty=False), self.names, query=True)}"
+        return f"RETURN {shown_text(deparse(binder, node, routine.body, self.names, pretty=False), self.names, query=True)}"
 
     def expression_type(self, text: str, table: Table) -> SqlType:
         binder, nodes = bind_stored(self._parsed, text, table)

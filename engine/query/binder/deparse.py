@@ -14,13 +14,15 @@ from exdbsql.engine.query.binder.catalog_functions import system_type_name
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.functions.conversions import common_type
-from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.functions.registry import REGISTRY, folder_of
 from exdbsql.engine.query.functions.relative_dates import is_relative
 from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.catalog_types import CatalogType
@@ -55,11 +57,11 @@ class _Printed(NamedTuple):
     precedence: int = _ATOM
 
 
-def deparse(binder: ExpressionBinder, node: syntax.Expression, text: str, *, pretty: bool) -> str:
-    """The expression `node`, parsed from `text`. Names of objects remain stored names."""
+def deparse(binder: ExpressionBinder, node: syntax.Expression, text: str, names: Names, *, pretty: bool) -> str:
+    """The expression `node`, parsed from `text`. Names of objects remain stored names, but operators follow `names`."""
     try:
         binder.bind(node)  # pg_get_expr accepts any text.
-        return _Printer(binder, pretty).print(node).text
+        return _Printer(binder, names, pretty).print(node).text
     except DatabaseError:
         return text if pretty or not isinstance(node, _PARENTHESIZED) else f"({text})"
 
@@ -83,7 +85,8 @@ def _constant(text: str, target: SqlType) -> str:
 
 
 class _Printer:
-    def __init__(self, binder: ExpressionBinder, pretty: bool) -> None:
+    def __init__(self, binder: ExpressionBinder, names: Names, pretty: bool) -> None:
+        self._names = names
         self._binder = binder
         self._pretty = pretty
         self._indent = ""
@@ -264,8 +267,18 @@ class _Printer:
         second = self._path(right) if is_path else self._as(right, types[1])
         precedence = _ARITHMETIC.get(op, _OPERATOR)
         least = (_ATOM, _ATOM) if precedence == _OPERATOR else (precedence, precedence + 1)
-        text = f"{self._operand(first, least[0])} {word or op} {self._operand(second, least[1])}"
+        text = f"{self._operand(first, least[0])} {word or self._operator(op, types)} {self._operand(second, least[1])}"
         return self._compound(text, precedence)
+
+    def _operator(self, op: str, types: implicit_casts.Types) -> str:
+        """An operator, qualified if it belongs to an extension that is not in the search path."""
+        folders = [folder_of(t) for t in types if t is not None and not t.is_array]
+        if all(t is not None and t.is_text for t in types):
+            folders += [one for one in listing("operators", op) if not one.types]
+        for folder in filter(None, folders):
+            if folder.name in self._names.extensions and not self._names.reaches(folder, None):
+                return f"OPERATOR({quote_name(self._names.extensions[folder.name])}.{op})"
+        return op
 
     def _path(self, node: syntax.Expression) -> _Printed:
         """A JSON path, which the binder takes for text."""

@@ -29,6 +29,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_expression, parse_statement
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.type_names import stored_type_sql
 from exdbsql.schema.values.session_zone import in_utc
 
 _SELECT = "SELECT "
@@ -87,7 +88,7 @@ def result_type(expression: str, dictionary: Dictionary) -> str:
     node, context = parse_expression(expression), StatementContext(expression, dictionary, Placeholders(), ())
     assert isinstance(node, syntax.Call)
     binder = ExpressionBinder(context, Scope(context), QueryBinder(context), "an aggregate")
-    return str(applied(binder, node.name, list(map(binder.bind, node.args)))[0].known_type.unconstrained)
+    return stored_type_sql(applied(binder, node.name, list(map(binder.bind, node.args)))[0].known_type.unconstrained)
 
 
 def check_defaults(routine: Routine, dictionary: Dictionary) -> None:
