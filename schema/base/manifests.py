@@ -29,6 +29,7 @@ class Manifest:
         operator_classes: the names of its operator classes.
         trigger_functions: the keys of ``triggers.TRIGGER_FUNCTIONS``. Every database has them.
         relations: the names of the relations of pg_catalog that it supplies.
+        overloaded: those of an extension's `functions` whose names every database has too.
         scalar_method: the index method of all its operator classes, if they are the defaults for core types.
         refused: the names of functions that PostgreSQL's version has and this one lacks. A call raises 0A000.
     """
@@ -45,6 +46,7 @@ class Manifest:
     trigger_functions: tuple[str, ...] = ()
     relations: tuple[str, ...] = ()
     scalar_method: str | None = None
+    overloaded: tuple[str, ...] = ()
     refused: tuple[str, ...] = ()
 
     def load(self, module: str, attribute: str) -> Any:

@@ -15,7 +15,6 @@ from exdbsql.schema.base.stored_names import (
 )
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.changes.routine_uses import call_name
-from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.references import Reference
 from exdbsql.schema.model.routine_lookup import matching, not_unique
@@ -64,7 +63,7 @@ class ResolvingReader(TokenReader):
                 self.replacements[span] = (call_name if len(call.parts) > 1 else quote_name)(found[0].name)
         elif installed := [one for one in listing("functions", call.parts[-1]) if one.name in names.extensions]:
             *_, schema, name = None, *call.parts
-            if schema is None and resolver().is_built_in_function(name):
+            if schema is None and name in installed[0].overloaded:
                 return
             if not any(names.reaches(one, schema) for one in installed):
                 message, hint = f"function {'.'.join(call.parts)} does not exist", install_hint(installed[0])

@@ -43,16 +43,21 @@ def create_extension_sql(extension: Extension, *, stored: bool = True) -> list[s
     return script
 
 
+def providers(function: str) -> tuple[Manifest, ...]:
+    """The extensions without which no function has this name."""
+    return tuple(one for one in listing("functions", function) if one.version and function not in one.overloaded)
+
+
 @text_cache(4096)
 def mentioned_extensions(text: str) -> tuple[str, ...]:
     """The extensions whose members a text may use. Only the binder can tell whether it does."""
-    return tuple(sorted({one.name for one, _ in mentioned_members(text)}))
+    return tuple(sorted({one.name for one in _mentioned(text)}))
 
 
-def mentioned_members(text: str) -> Iterator[tuple[Manifest, str]]:
-    """The words and symbols of a text that may mean a member of an extension.
+def _mentioned(text: str) -> Iterator[Manifest]:
+    """The extension of each word or symbol that may mean one of its members.
 
-    The operators of an extension with types are omitted, because their operands already depend on it.
+    The operators of an extension with types and its overloads are omitted, because their operands already depend on it.
     """
     tokens = canonical_tokens(text)
     for at, token in enumerate(tokens):
@@ -61,14 +66,14 @@ def mentioned_members(text: str) -> Iterator[tuple[Manifest, str]]:
             found = tuple(one for one in listing("operators", token.value) if not one.types)
         elif token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
             is_called = at + 1 < len(tokens) and tokens[at + 1].is_symbol("(")
-            found = listing("types", token.value.removeprefix("_")) + listing("functions", token.value) * is_called
-        yield from ((one, token.value) for one in found if one.version)
+            found = listing("types", token.value.removeprefix("_")) + providers(token.value) * is_called
+        yield from (one for one in found if one.version)
 
 
 def is_member_call(text: str) -> bool:
-    """Whether a stored expression begins with the call of a function that an extension lists."""
+    """Whether a stored expression begins with the call of a function that only an extension has."""
     schema, _, name = text.partition("(")[0].partition(".")
-    return schema == "pg_catalog" and any(one.version for one in listing("functions", name))
+    return schema == "pg_catalog" and bool(providers(name))
 
 
 def with_shown_members(text: str, names: "Names") -> str:
@@ -77,7 +82,7 @@ def with_shown_members(text: str, names: "Names") -> str:
     for at in reversed(range(len(tokens) - 2)):
         schema, dot, name = tokens[at : at + 3]
         if schema.is_word("pg_catalog") and dot.is_symbol(".") and name.kind is not TokenKind.STRING:
-            installed = (one for one in listing("functions", name.value) if one.name in names.extensions)
+            installed = (one for one in providers(name.value) if one.name in names.extensions)
             if (folder := unreserved_folder(name.value) or next(installed, None)) is not None:
                 text = text[: schema.start] + names.qualifier(folder, name.value) + text[name.start :]
     return text

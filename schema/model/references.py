@@ -7,10 +7,10 @@ from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name, quote_text
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, split_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.model.extensions import with_shown_members
+from exdbsql.schema.model.extensions import providers, with_shown_members
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.search_path import STORED_PATH, Names, split_identifiers
-from exdbsql.schema.model.stored_calls import calls_in, trees
+from exdbsql.schema.model.stored_calls import Call, calls_in, trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.type_names import is_built_in, names_folder_type
@@ -125,7 +125,7 @@ def shown_text(text: str, names: Names, *, query: bool = False) -> str:
         exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)
         return names.shown(stored) if exists else None
 
-    text = _rewritten(_with_qualified_members(text, stored_names), shown, query=query)
+    text = _rewritten(_with_qualified_members(text, stored_names, names.path.database), shown, query=query)
     calls = ((call, call.stored(names.path.database)) for call in (calls_in(text) if known.routines else ()))
     routines = {
         (call.start, call.end): names.shown_routine(stored, qualified=len(call.parts) > 1)
@@ -135,10 +135,13 @@ def shown_text(text: str, names: Names, *, query: bool = False) -> str:
     return with_shown_members(replaced(text, routines), names)
 
 
-def _with_qualified_members(text: str, names: Names) -> str:
-    """A schema file names the types of folders as its author wrote them. This gives them their stored spelling."""
+def _with_qualified_members(text: str, names: Names, database: str) -> str:
+    """A schema file names the members of folders as its author wrote them. This gives them their stored spelling."""
     types = (one for one in expression_references(tokenize(text)) if one.kind == "type")
-    found = (one for one in types if names_folder_type(one.parts, names.types))
+    found: list[Reference | Call] = [one for one in types if names_folder_type(one.parts, names.types)]
+    for call in calls_in(text) if names.extensions else ():
+        if providers(call.parts[-1]) and call.stored(database) not in names.dictionary.routines:
+            found.append(call)
     return replaced(text, {(one.start, one.end): f"pg_catalog.{quote_name(one.parts[-1])}" for one in found})
 
 

@@ -353,7 +353,8 @@ def _order(key: str | None) -> int:
 
 def _index_text(definition: str, unique: bool) -> str:
     """What an index is over, out of the statement that makes it."""
-    return f"{'UNIQUE ' if unique else ''}INDEX {definition.partition(' USING btree ')[2]}"
+    method, _, keys = definition.partition(" USING ")[2].partition(" ")
+    return f"{'UNIQUE ' if unique else ''}INDEX {'' if method == 'btree' else f'USING {method} '}{keys}"
 
 
 COMMANDS = (

@@ -10,7 +10,6 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain
 
-from exdbsql.engine.query.binder.calls import is_built_in_function
 from exdbsql.engine.query.binder.definitions import stored_expression
 from exdbsql.engine.query.semantics.routine_bodies import own_path
 from exdbsql.schema.base.persistent_map import persistent
@@ -18,7 +17,7 @@ from exdbsql.schema.base.stored_names import bare_name, schema_of, split_name, s
 from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.extensions import mentioned_members
+from exdbsql.schema.model.extensions import mentioned_extensions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.schema.model.table import IndexDef
@@ -106,11 +105,7 @@ def _state(dictionary: Dictionary, index: IndexDef, extensions: set[str]) -> tup
         roots += stored_expression(text, dictionary, table, 1, "an index")[0].called.values()
     found = reachable(dictionary, roots)
     texts = (text for one in chain(roots, *found.routines.values()) for text in _routine_texts(one))
-    used = {
-        stored_schema(split_name(index.name)[0], folder.name)
-        for text in (texts if extensions else ())
-        for folder, word in mentioned_members(text)
-        if not is_built_in_function(word)
-    }
+    mentioned = (name for text in (texts if extensions else ()) for name in mentioned_extensions(text))
+    used = {stored_schema(split_name(index.name)[0], name) for name in mentioned}
     installed = {name for name in used & extensions if name in dictionary.extensions}
     return list(map(_behaviour, roots)), dict(found.routines), dict(found.types), installed

@@ -33,6 +33,7 @@ MANIFEST: Final = Manifest(
         *(f"{name}_{suffix}" for name in _TYPES[:2] for suffix in ("add", "sub", "mul", "concat")),
     ),
     operators=("<->", "<#>", "<=>", "<+>", "<~>", "<%>", "+", "-", "*", "||"),
+    overloaded=("avg", "sum"),
     operator_classes=(
         *(f"{name}_{metric}ops" for name in _TYPES for metric in ("", "l2_", "ip_", "cosine_", "l1_")),
         *("bit_hamming_ops", "bit_jaccard_ops"),

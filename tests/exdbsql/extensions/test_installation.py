@@ -5,6 +5,8 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.database.database import Database
+from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.ddl.files import canonical, load_schema
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.dump_script import DumpScript
@@ -59,6 +61,18 @@ def test_a_schema_survives_its_script_and_its_wire_form(con):
     assert failure(con, "INSERT INTO t (c) VALUES ('PG_catalog.citext')").sqlstate == "23514"
     with pytest.raises(exdbsql.ProgrammingError, match='type "citext" does not exist'):
         load_schema("CREATE TABLE t (c citext)")
+
+
+def test_the_catalogs_qualify_the_members_that_a_schema_file_names():
+    schema = load_schema("CREATE EXTENSION hstore; CREATE VIEW v AS SELECT akeys('a=>1'::hstore) AS k")
+    with Database("d", Engine(schema)) as database, closing(database.connect()) as con:
+        ((text,),) = run(con, "SET search_path = ''; SELECT pg_get_viewdef('public.v')")
+        assert text == " SELECT public.akeys('a=>1'::public.hstore) AS k;"
+
+
+def test_a_core_function_keeps_its_schema_beside_an_overload(con):
+    run(con, "CREATE EXTENSION citext; CREATE VIEW v AS SELECT pg_catalog.max(1) AS m")
+    assert "pg_catalog.max(1)" in run(con, "SET search_path = ''; SELECT pg_get_viewdef('public.v')")[0][0]
 
 
 def test_the_owner_needs_the_privilege_to_create(con):

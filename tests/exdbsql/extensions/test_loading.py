@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from exdbsql.engine.mvcc.index_methods import classes_of
-from exdbsql.engine.query.binder.calls import FORMS
+from exdbsql.engine.query.binder.calls import FORMS, is_built_in_function
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.functions.registry import BLOCK, REGISTRY, first_oid
 from exdbsql.engine.query.functions.signatures import takes_extension_type
@@ -80,6 +80,7 @@ def test_a_manifest_lists_what_its_modules_provide(manifest):
     assert {*entries.functions, *entries.aggregates} == set(manifest.functions) - (
         REGISTRY.functions.keys() - entries.functions.keys()
     )
+    assert not manifest.version or set(manifest.overloaded) == set(filter(is_built_in_function, manifest.functions))
     assert set(entries.operators) == set(manifest.operators)
     assert {one.name for one in classes_of(manifest)} == set(manifest.operator_classes)
     assert set(manifest.load("catalog", "RELATIONS") or ()) == set(manifest.relations)
