@@ -1,6 +1,5 @@
 # Migrations on one node, and a flow through a server on another.
 VERSION=3.9.1
-BLOCKED_BY='the extension pg_trgm'
 install() {
     from_pypi prefect==$VERSION
 }

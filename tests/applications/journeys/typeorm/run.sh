@@ -1,6 +1,5 @@
 # synchronize, CRUD and changed entities. Each step uses another node.
 VERSION=1.1.4
-BLOCKED_BY='the extension uuid-ossp'
 install() {
     from_npm typeorm@$VERSION pg@8.23.1
 }
