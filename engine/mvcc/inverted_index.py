@@ -207,7 +207,7 @@ def make_inverted_index(store: "TableStore", definition: IndexDef, dictionary: D
 def with_companions(table: Table, dictionary: Dictionary) -> list[IndexDef]:
     """Return the indexes of a table, and an inverted companion for each btree index that may have been declared as GIN.
 
-    Feature level 1 stores every index as a btree index.
+    A stored definition without a method counts as a btree index.
     """
     found = dictionary.indexes_of(table.name)
     return found + [

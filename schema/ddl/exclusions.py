@@ -1,6 +1,5 @@
 """Parses an EXCLUDE constraint into the definition of its index."""
 
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.constraints import TableDraft, read_constraint_name, within
 from exdbsql.schema.ddl.foreign_keys import read_timing
@@ -21,7 +20,6 @@ def next_is_exclusion(reader: TokenReader) -> bool:
     return start > 0 or (following is not None and (following.is_word("using") or following.is_symbol("(")))
 
 
-@overridable
 def read_exclusion(reader: TokenReader, draft: TableDraft) -> IndexDef:
     """``[CONSTRAINT name] EXCLUDE [USING method] (element WITH operator, ...)`` and the clauses that follow."""
     name = read_constraint_name(reader, draft)

@@ -4,7 +4,6 @@ The engine checks the method and the classes (:mod:`exdbsql.engine.mvcc.index_me
 """
 
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_table_name
@@ -17,7 +16,6 @@ from exdbsql.schema.model.table_rules import require_key_column
 from exdbsql.schema.types.token_reader import TokenReader
 
 
-@overridable
 def read_create_index(reader: TokenReader) -> CreateIndex:
     """What follows CREATE, from [UNIQUE] INDEX on."""
     unique = reader.accept("unique")

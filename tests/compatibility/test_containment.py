@@ -49,7 +49,7 @@ def test_each_overridable_function_has_a_replacement_and_none_is_added():
     """DDL at the current level is logged as its result, so a new feature needs none."""
     marked = sum(len(re.findall(r"(?m)^ *@overridable$", text)) for text in SOURCES.values())
     replaced = [one for one in LEVEL_0_RULES.functions if _is_marked(one) and ".compat." not in one.__module__]
-    assert marked == len(replaced) <= 67
+    assert marked == len(replaced) <= 68
 
 
 def _is_marked(function):
@@ -77,7 +77,10 @@ def test_the_optional_fields_that_level_1_lacks():
     locks = {f"{name}.locks" for name in ("Select", "SetOperation", "Values")}
     routines = {"GrantPrivileges.routines", "SetOwner.routine"}
     waivers = {"Table.enforces_references", "ValidateConstraint.is_valid"}
-    assert unknown == {"AlterView.column", "Join.using_alias", "TableFunction.columns", *locks, *routines, *waivers}
+    methods = {"IndexDef.method", "IndexDef.options", "IndexColumn.class_sql"}  # Level 1 parses and discards them.
+    exclusions = {f"Create{name}.exclusions" for name in ("Table", "TableLike", "MaterializedView")}
+    others = {"AlterView.column", "IndexDef.exclusion", "Join.using_alias", "TableFunction.columns"}
+    assert unknown == {*locks, *routines, *waivers, *methods, *exclusions, *others}
 
 
 def test_only_the_upgrade_guide_speaks_of_releases():

@@ -8,7 +8,7 @@ from typing import Any, Final
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.ddl import alter, constraints, exclusions, indexes, parser
+from exdbsql.schema.ddl import alter, constraints, parser
 from exdbsql.schema.model import table_rules
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, SetType
@@ -64,7 +64,13 @@ def _read_ddl(current: AnyFunction, reader: TokenReader) -> DdlStatement:
     start = reader.offset
     statement: DdlStatement = current(reader)
     text = reader.slice(start, reader.previous_end())
+    if isinstance(statement, CreateIndex):
+        if statement.index.method not in BUILT_IN_METHODS:
+            LEVEL_1.refuse(f"the index method {statement.index.method}")
+        statement = replace(statement, index=statement.index.as_btree())
     for part in _parts(statement):
+        if getattr(part, "exclusions", None) or getattr(part, "exclusion", None):
+            LEVEL_1.refuse("an EXCLUDE constraint")
         kind = getattr(part, "type", None)
         if isinstance(kind, SqlType) and any(one.is_composite for one in user_types(kind)):
             LEVEL_1.refuse("a composite type")
@@ -115,19 +121,6 @@ def _using_expressions(text: str, tokens: list[Token]) -> Iterator[str]:
             start = None
     if start is not None:
         yield text[start:]
-
-
-@LEVEL_1.replaces(indexes.read_create_index)
-def _read_create_index(current: AnyFunction, reader: TokenReader) -> CreateIndex:
-    statement: CreateIndex = current(reader)
-    if statement.index.method not in BUILT_IN_METHODS:
-        LEVEL_1.refuse(f"the index method {statement.index.method}")
-    return replace(statement, index=statement.index.as_btree())
-
-
-@LEVEL_1.replaces(exclusions.read_exclusion)
-def _read_exclusion(*_: Any) -> IndexDef:
-    LEVEL_1.refuse("an EXCLUDE constraint")
 
 
 @LEVEL_1.replaces(table_rules.complete_index)
