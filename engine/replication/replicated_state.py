@@ -29,7 +29,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
-from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
+from exdbsql.schema.types.codec import is_identical, pack, unpack, unpack_tuples
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -272,13 +272,13 @@ def _read_memory(arrived: _Arrived, parts: list[Any]) -> None:
 
 
 def _difference(there: Mapping[Key, Row], wanted: dict[Key, Row]) -> dict[Key, Row | None]:
-    """What has to be written to make `there` into `wanted`."""
+    """The row changes that turn `there` into `wanted`."""
     writes: dict[Key, Row | None] = {}
     if not there:
         writes.update(wanted)
         return writes
     writes.update((key, None) for key in there if key not in wanted)
-    writes.update((key, row) for key, row in wanted.items() if there.get(key) != row)
+    writes.update((key, row) for key, row in wanted.items() if not is_identical(there.get(key), row))
     return writes
 
 

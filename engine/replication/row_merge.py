@@ -30,6 +30,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.schema.base.shipment import Change, ChangeColumns, TableShipment, columns_of
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import ConflictError, ProtocolError
+from exdbsql.schema.types.codec import is_identical
 
 KEEP_SOURCE: Final = "source"
 KEEP_TARGET: Final = "target"
@@ -144,7 +145,7 @@ class RowMerge:
         kept = incoming.writes[key] if key in incoming.writes else self._store.rows.get(key)
         if self._keep is None and not (kept is None and row is None):
             return False
-        if self._keep == KEEP_SOURCE and kept != row:
+        if self._keep == KEEP_SOURCE and not is_identical(kept, row):
             kept = row
             self._count += 1
         incoming.settled += incoming.dots.get(key) != SETTLED_HERE

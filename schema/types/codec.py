@@ -134,6 +134,11 @@ def unpack_rows(data: bytes | bytearray | memoryview, *, max_bytes: int | None =
     return list(rows)
 
 
+def is_identical(left: tuple[Any, ...] | None, right: tuple[Any, ...] | None) -> bool:
+    """Whether two rows are stored alike. Equal values can differ, as 1.0 and 1.00 do."""
+    return left is right or (left == right and pack(left) == pack(right))
+
+
 def unpack(data: bytes | bytearray | memoryview, max_bytes: int | None = None, use_list: bool = True) -> Any:
     """The value that `pack` made `data` from. Lists and tuples come back as lists, or without `use_list` as tuples.
 

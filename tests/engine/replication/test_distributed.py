@@ -2,6 +2,7 @@
 
 import random
 from collections.abc import Callable, Sequence
+from decimal import Decimal
 from typing import Any
 
 import pytest
@@ -438,3 +439,13 @@ def test_renaming_is_nothing_that_rows_decide_about(action: str) -> None:
     assert db.exchange.vectors([name])[name] == before
     with pytest.raises(IntegrityError):
         put(db, name, (2, 5, "a"))
+
+
+def test_keeping_the_source_replaces_an_equal_row_with_another_text() -> None:
+    dictionary = Dictionary().with_all(parse_ddl("create distributed table x (n numeric primary key)"))
+    a, b = (Database(dictionary, node_id=number, debug=True) for number in range(2))
+    put(a, "x", (Decimal("1.0"),))
+    put(b, "x", (Decimal("1.00"),))
+    prepare(b, "op", 0, [changes_unknown_to(a, "x", {})], keep="source")
+    finish(b, "op", True)
+    assert str(rows(b, "x")[0][0]) == "1.0"

@@ -1,6 +1,7 @@
 """The replicated state on its way to another node: whole, bounded, atomic, and undisturbed by later commits."""
 
 from collections.abc import Callable
+from decimal import Decimal
 from typing import Any
 
 import pytest
@@ -327,3 +328,12 @@ def test_own_rows_of_a_commit_whose_definitions_come_with_the_state(make_databas
     store = target.tables["own"]
     assert store.rows == {1: (1, "one", 5)}
     store.check()
+
+
+def test_a_row_replaces_an_equal_one_with_another_text(make_database: Make) -> None:
+    source, target = (make_database("create table t (id integer primary key, n numeric)") for _ in range(2))
+    for db in (source, target):
+        entry(db, 1, {1: (1, Decimal("1.0"))})
+    entry(source, 2, {1: (1, Decimal("1.00"))})
+    target.import_replicated(source.export_replicated())
+    assert str(all_rows(target)["t"][0][1][1]) == "1.00"
