@@ -90,10 +90,10 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
     if kind == REGPROC:
         number = _codec(OID, encoding)
         return Codec(lambda name: number.encode(routine_oid(name)), lambda data: routine_name(number.decode(data)))
-    if (definition := kind.definition) is not None and definition.binary is not None:
-        return Codec(*definition.binary)
-    if (form := NUMBER_FORMS.get(kind.name)) is not None:
-        return Codec(*form)
+    if (form := (kind.definition and kind.definition.binary) or NUMBER_FORMS.get(kind.name)) is not None:
+        if form.has_text:
+            return Codec(partial(form.encode, encoding=encoding), partial(form.decode, encoding=encoding))
+        return Codec(form.encode, form.decode)
     if (layout := _FIXED_WIDTH.get(kind.name)) is not None:
         return Codec(layout.pack, lambda data: layout.unpack(data)[0])
     match kind.name:

@@ -11,6 +11,7 @@ import math
 import operator
 import re
 import struct
+from collections.abc import Callable
 from decimal import ROUND_HALF_UP, Decimal, InvalidOperation
 from typing import Any
 
@@ -19,6 +20,7 @@ from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
+from exdbsql.schema.values.float_digits import double_for_real
 from exdbsql.schema.values.numbers import (
     NUMERIC_MAX_EXPONENT,
     NUMERIC_MIN_EXPONENT,
@@ -200,6 +202,7 @@ def _parse_numeric(text: str) -> Decimal:
 def float_conversions(name: str) -> Conversions:
     """Behaviour of real and double precision."""
     single = name == "real"
+    to_double: Callable[[Any], float] = double_for_real if single else float
 
     def fit(value: float) -> float:
         if math.isnan(value):
@@ -224,7 +227,7 @@ def float_conversions(name: str) -> Conversions:
         if isinstance(value, bool):
             raise mismatch(name, value)
         try:
-            number = float(value) if isinstance(value, (float, int, Decimal)) else float(operator.index(value))
+            number = to_double(value if isinstance(value, (float, int, Decimal)) else operator.index(value))
         except TypeError:
             raise mismatch(name, value) from None
         except (OverflowError, ValueError):
@@ -239,7 +242,7 @@ def float_conversions(name: str) -> Conversions:
             if found is None:
                 raise unreadable(name, text)
             return NAN if found[1] else float(f"{found[2]}inf")
-        number = float(text.strip().replace("_", ""))
+        number = to_double(text.strip().replace("_", ""))
         mantissa = re.split("[eE]", text)[0]
         if math.isinf(number) or (number == 0 and re.search("[1-9]", mantissa)):
             raise out_of_range(name, text.strip())

@@ -36,10 +36,11 @@ class Modifiers(Protocol):
 
 
 class BinaryForm(NamedTuple):
-    """PostgreSQL's binary format of a value that is not NULL."""
+    """PostgreSQL's binary format of a value that is not NULL. If it `has_text`, both functions accept an `encoding`."""
 
-    encode: Callable[[Any], bytes]
-    decode: Callable[[bytes], Any]
+    encode: Callable[..., bytes]
+    decode: Callable[..., Any]
+    has_text: bool = False
 
 
 class LengthModifier(NamedTuple):

@@ -1,4 +1,4 @@
-"""The shortest decimal text of a finite float, with the digits that PostgreSQL prints.
+"""The shortest decimal text of a finite float, with the digits that PostgreSQL prints, and the way back to a real.
 
 A number exactly halfway between two floats reads back as the even one. Python's `repr` may choose such a number;
 PostgreSQL does not. The two differ only for floats so large that they are integers.
@@ -6,7 +6,7 @@ PostgreSQL does not. The two differ only for floats so large that they are integ
 
 import struct
 from decimal import Decimal
-from math import frexp
+from math import frexp, inf, ldexp, nextafter
 from typing import Final
 
 from exdbsql.schema.base.overrides import overridable
@@ -25,13 +25,26 @@ def double_digits(value: float) -> str:
     return text if float(text) == value and not is_halfway(text, value, 53) else f"{value:.17g}"
 
 
+def double_for_real(exact: str | float | Decimal) -> float:
+    """A double that rounds to the real nearest to `exact`. The nearest double may lie halfway between two reals."""
+    number = float(exact)
+    fraction, exponent = frexp(number)
+    if ldexp(fraction, min(25, exponent + 150)) % 2 != 1:
+        return number
+    wanted, found = (
+        Decimal.from_float(exact) if isinstance(exact, float) else Decimal(exact),
+        Decimal.from_float(number),
+    )
+    return number if wanted == found else nextafter(number, inf if wanted > found else -inf)
+
+
 def real_digits(value: float) -> str:
     """The text of a real, in Python's notation."""
     for digits in range(6 if abs(value) >= _SMALLEST_NORMAL_REAL else 1, 9):
         text = f"{value:.{digits}g}"
         try:
             packed = _pack(value)
-            if _pack(float(text)) == packed and not is_halfway(text, struct.unpack("<f", packed)[0], 24):
+            if _pack(double_for_real(text)) == packed and not is_halfway(text, struct.unpack("<f", packed)[0], 24):
                 return text
         except OverflowError:
             continue

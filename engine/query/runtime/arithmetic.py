@@ -13,6 +13,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import EXACT, new_context
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.values.float_digits import double_for_real
 from exdbsql.schema.values.numbers import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT, without_exponent
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
 
@@ -229,7 +230,7 @@ def real_to_numeric(x: float) -> Decimal:
 def float_to_real(x: float | Decimal) -> float:
     """`x` as the nearest float of 4 bytes."""
     try:
-        value: float = struct.unpack("<f", struct.pack("<f", float(x)))[0]
+        value: float = struct.unpack("<f", struct.pack("<f", x if type(x) is float else double_for_real(x)))[0]
     except OverflowError:
         raise DataError("value out of range: overflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE) from None
     if value == 0 and x:

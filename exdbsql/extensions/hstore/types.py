@@ -29,7 +29,7 @@ _CONVERSIONS: Final = Conversions(None, None, _coerce, _coerce, str)
 TYPES: Final = (
     TypeDefinition(
         "hstore", "hstore", 15010, 15011, -1, "Uix", lambda _: _CONVERSIONS, ("hstore",), io_prefix="hstore_",
-        binary=BinaryForm(Hstore.to_bytes, Hstore.from_bytes), accepts=(dict,),
+        binary=BinaryForm(Hstore.to_bytes, Hstore.from_bytes, has_text=True), accepts=(dict,),
         subscripts=Subscripts(lambda value, key: value.pairs.get(key), _assigned),
     ),
 )  # fmt: skip

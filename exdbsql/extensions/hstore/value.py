@@ -60,23 +60,23 @@ class Hstore(TypedValue):
         return cls.of(pairs)
 
     @classmethod
-    def from_bytes(cls, data: bytes) -> "Hstore":
+    def from_bytes(cls, data: bytes, encoding: str = "utf-8") -> "Hstore":
         """Read the binary format. Raises ValueError, struct.error or DataError."""
         (count,), at = _LENGTH.unpack_from(data), 4
         texts: list[str | None] = []
         for _ in range(2 * count):
             (size,), at = _LENGTH.unpack_from(data, at), at + 4
-            texts.append(None if size < 0 else data[at : at + size].decode())
+            texts.append(None if size < 0 else data[at : at + size].decode(encoding))
             at += max(size, 0)
         if count < 0 or at != len(data) or any("\0" in text for text in texts if text):
             raise ValueError("invalid hstore")
         return cls.of(zip(map(required_key, texts[::2]), texts[1::2], strict=True))
 
-    def to_bytes(self) -> bytes:
+    def to_bytes(self, encoding: str = "utf-8") -> bytes:
         """The binary format."""
         parts = [_LENGTH.pack(len(self.pairs))]
         for text in self.flat():
-            data = (text or "").encode()
+            data = (text or "").encode(encoding)
             parts += _LENGTH.pack(-1 if text is None else len(data)), data
         return b"".join(parts)
 

@@ -118,7 +118,7 @@ class TsQuery(TypedValue):
             raise too_large(f"tsquery is too large (max {MAX_NODES} nodes and {MAX_BYTES} bytes)")
 
     @classmethod
-    def from_bytes(cls, data: bytes) -> "TsQuery":
+    def from_bytes(cls, data: bytes, encoding: str = "utf-8") -> "TsQuery":
         """Read the binary form. Raises ValueError or `struct.error` if it is malformed."""
         nodes: list[Node] = []
         count, at, missing = struct.unpack_from("!I", data)[0], 4, 1
@@ -126,7 +126,7 @@ class TsQuery(TypedValue):
             kind, code = struct.unpack_from("!BB", data, at)
             if kind == 1 and code < 16:
                 end = data.index(0, at + 3)
-                nodes.append(Operand(checked_lexeme(data[at + 3 : end].decode()), code, data[at + 2] != 0))
+                nodes.append(Operand(checked_lexeme(data[at + 3 : end].decode(encoding)), code, data[at + 2] != 0))
                 at, missing = end + 1, missing - 1
             elif kind == 2 and 1 <= code <= PHRASE:
                 nodes.append(Operator(code, struct.unpack_from("!h", data, at + 2)[0] if code == PHRASE else 0))
@@ -137,12 +137,12 @@ class TsQuery(TypedValue):
             raise ValueError("malformed tsquery")
         return cls(reversed(nodes))
 
-    def to_bytes(self) -> bytes:
+    def to_bytes(self, encoding: str = "utf-8") -> bytes:
         """The binary form, which has the nodes in reverse order."""
         parts = [len(self.nodes).to_bytes(4)]
         for node in reversed(self.nodes):
             if isinstance(node, Operand):
-                parts.append(bytes([1, node.weights, node.is_prefix]) + node.lexeme.encode() + b"\0")
+                parts.append(bytes([1, node.weights, node.is_prefix]) + node.lexeme.encode(encoding) + b"\0")
             else:
                 parts.append(struct.pack("!BBh", 2, *node) if node.code == PHRASE else bytes([2, node.code]))
         return b"".join(parts)

@@ -129,7 +129,7 @@ class TsVector(TypedValue):
         return cls.of({lexeme: ordered_places(places) for lexeme, places in entries.items()})
 
     @classmethod
-    def from_bytes(cls, data: bytes) -> "TsVector":
+    def from_bytes(cls, data: bytes, encoding: str = "utf-8") -> "TsVector":
         """Read the binary form. Raises ValueError or `struct.error` if it is malformed."""
         entries: dict[str, str] = {}
         at = 4
@@ -137,19 +137,19 @@ class TsVector(TypedValue):
             for _ in range(count := struct.unpack_from("!I", data)[0]):
                 end = data.index(0, at)
                 after = end + 3 + (data[end + 1] << 9 | data[end + 2] << 1)
-                entries[data[at:end].decode()] = _decoded_places(data[end + 3 : after])
+                entries[data[at:end].decode(encoding)] = _decoded_places(data[end + 3 : after])
                 at = after
         except IndexError:
             raise ValueError("truncated tsvector") from None
         if at != len(data) or len(entries) != count:
             raise ValueError("malformed tsvector")
-        for lexeme in entries if at > MAX_LEXEME_BYTES else ():
+        for lexeme in entries if at > MAX_LEXEME_BYTES // 3 else ():
             checked_lexeme(lexeme)
         return cls.of(entries)
 
-    def to_bytes(self) -> bytes:
+    def to_bytes(self, encoding: str = "utf-8") -> bytes:
         """The binary form."""
-        lexemes = self.words.encode().split(b"\0")[1:-1]
+        lexemes = self.words.encode(encoding).split(b"\0")[1:-1]
         return len(lexemes).to_bytes(4) + b"".join(map(add, lexemes, map(_encoded_places, self.places.split("\0"))))
 
     @property

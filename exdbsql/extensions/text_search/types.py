@@ -40,9 +40,21 @@ def _reference(name: str, oids: tuple[int, int], value_class: type[SearchObject]
 
 TYPES: Final = (
     _definition(
-        "tsvector", (3614, 3643), "Uix", TsVector, TsVector.parse, BinaryForm(TsVector.to_bytes, TsVector.from_bytes)
+        "tsvector",
+        (3614, 3643),
+        "Uix",
+        TsVector,
+        TsVector.parse,
+        BinaryForm(TsVector.to_bytes, TsVector.from_bytes, has_text=True),
     ),
-    _definition("tsquery", (3615, 3645), "Uip", TsQuery, parse_query, BinaryForm(TsQuery.to_bytes, TsQuery.from_bytes)),
+    _definition(
+        "tsquery",
+        (3615, 3645),
+        "Uip",
+        TsQuery,
+        parse_query,
+        BinaryForm(TsQuery.to_bytes, TsQuery.from_bytes, has_text=True),
+    ),
     _reference("regconfig", (3734, 3735), Configuration),
     _reference("regdictionary", (3769, 3770), Dictionary),
 )

@@ -16,6 +16,7 @@ from exdbsql.extensions.vector.values import (
     SparseVector,
     Vector,
     beyond_range,
+    doubles,
     invalid,
     reals,
 )
@@ -24,6 +25,7 @@ from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.registry import ArrowForm, BinaryForm, LengthModifier, Modifiers, TypeDefinition
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened, unreadable
+from exdbsql.schema.values.float_digits import double_for_real
 
 V = TypeVar("V", bound=AnyVector)
 
@@ -46,7 +48,7 @@ def _element(kind: type[AnyVector], item: str, text: str) -> float:
     if found is None:
         raise unreadable(kind.NAME, text)
     try:
-        (number,) = reals([float.fromhex(item) if found["hex"] else float(item)])
+        (number,) = reals([float.fromhex(item) if found["hex"] else double_for_real(item)])
     except OverflowError:
         number = inf
     if found["word"]:
@@ -66,7 +68,7 @@ def _parse_dense(kind: type[AnyVector], text: str) -> AnyVector:
     kind.check_dimensions(len(items))
     if _PLAIN.fullmatch(body):
         with suppress(ValueError, DataError):  # The loop below names the cause.
-            return kind.of(list(map(float, items)))
+            return kind.of(doubles(items))
     return kind.of([_element(kind, item, text) for item in items])
 
 
@@ -101,7 +103,7 @@ def from_array(kind: type[V], elements: Sequence[Any]) -> V:
     try:
         if classes & {str, bytes, bool}:
             raise TypeError
-        numbers = list(map(float, elements))
+        numbers = doubles([one if isinstance(one, int | Decimal) else float(one) for one in elements])
     except (TypeError, ValueError):
         raise mismatch(kind.NAME, elements) from None
     except OverflowError:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import struct
+import sys
 from array import array
 from collections.abc import Iterable, Iterator, Sequence
 from functools import total_ordering
@@ -13,6 +14,7 @@ from typing import Any, ClassVar, Final, Self
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.values.float_digits import double_for_real
 from exdbsql.schema.values.numbers import format_real
 from exdbsql.schema.values.typed_value import TypedValue
 
@@ -20,6 +22,8 @@ MAX_ELEMENTS: Final = 16_000
 """Of a dense vector, and the nonzero ones of a sparse vector."""
 
 _SMALLEST_NORMAL: Final = 2.0**-126
+_HALFWAY: Final = frozenset(range(2**28, 2**32, 2**29))
+"""The low 32 bits of the doubles that lie halfway between two normal reals."""
 
 
 def invalid(message: str) -> DataError:
@@ -42,6 +46,13 @@ def reals(numbers: Iterable[float]) -> list[float]:
     return array("f", list(numbers)).tolist()
 
 
+def doubles(exact: Sequence[Any]) -> list[float]:
+    """Like `double_for_real` of each text or number. Its test is made for all at once, on their low 32 bits."""
+    numbers = list(map(float, exact))
+    is_safe = _HALFWAY.isdisjoint(array("I", array("d", numbers).tobytes())[sys.byteorder == "big" :: 2])
+    return numbers if is_safe else list(map(double_for_real, exact))
+
+
 def _texts(numbers: Sequence[float]) -> list[str]:
     """Like `format_real` of each number. The usual magnitudes are printed together, which is four times as fast."""
     texts = ["" if _SMALLEST_NORMAL <= abs(x) < 1e6 or not x else format_real(x) for x in numbers]
@@ -51,7 +62,7 @@ def _texts(numbers: Sequence[float]) -> list[str]:
         tried = (pattern * len(wanted) % wanted).split()
         for at, text in zip(pending, tried, strict=True):
             texts[at] = text
-        pending = list(compress(pending, map(ne, reals(map(float, tried)), wanted)))
+        pending = list(compress(pending, map(ne, reals(doubles(tried)), wanted)))
     return texts
 
 

@@ -12,6 +12,7 @@ from typed_samples import NAMES, SAMPLES, create, create_extensions, texts
 
 import exdbsql
 import forked
+from exdbsql.common.binary_values import binary_codec
 from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.registry import TYPES
@@ -156,3 +157,25 @@ def test_python_values(con):
     assert (span.lower, span.upper, found[3].utcoffset(), vectors) == (1, 4, noon.utcoffset(), [[1, 2], [3]])
     many = con.execute("SELECT b FROM p, generate_series(1, 30000)")
     assert set(many) == {("10",)}
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "data"),
+    [
+        ("citext", "é", b"\xe9"),
+        ("hstore", "é=>ü", b"\0\0\0\1\0\0\0\1\xe9\0\0\0\1\xfc"),
+        ("tsvector", "é:1", b"\0\0\0\1\xe9\0\0\1\0\1"),
+        ("tsquery", "é", b"\0\0\0\1\1\0\0\xe9\0"),
+    ],
+)
+def test_the_binary_format_has_the_client_encoding(name, text, data):
+    value, (encode, decode) = SqlType(name).parse(text), binary_codec(SqlType(name), "latin-1")
+    assert (encode(value), str(decode(data))) == (data, str(value))
+
+
+def test_the_elements_of_a_vector_are_rounded_once():
+    texts = ["7.038531e-26", "1.00000005960464477539062500001"]
+    for name, text in (("vector", "[{},{}]"), ("sparsevec", "{{1:{},2:{}}}/2")):
+        value = SqlType(name).parse(text.format(*texts))
+        assert value.numbers == (7.038530691851209e-26, 1 + 2**-23)
+        assert str(value) == text.format(texts[0], "1.0000001")
