@@ -50,3 +50,34 @@ def test_clients_of_both_versions(tmp_path):
         assert released.run(RECORDS, f"exdb://127.0.0.1:{port}") == "{('(1,\"b c\")', ('(1)',))}\n" * 2
     finally:
         cluster.stop()
+
+
+SEARCHABLE = """
+CREATE EXTENSION citext; CREATE EXTENSION hstore; CREATE EXTENSION vector; CREATE EXTENSION pg_trgm;
+CREATE TABLE t (
+    c citext PRIMARY KEY, h hstore, v vector(2), w tsvector, r int4range, b bit(2), z timetz, a citext[], s text,
+    EXCLUDE USING gist (r WITH &&)
+);
+CREATE INDEX ON t USING gin (s gin_trgm_ops); CREATE INDEX ON t USING hnsw (v vector_l2_ops);
+CREATE INDEX ON t (s) WITH (fillfactor = 70);
+INSERT INTO t VALUES ('Ann', 'a=>1', '[1,2]', 'a:1', '[1,3)', '01', '10:00+02', '{Bo}', 's')
+"""
+SEARCH = """
+import sys, exdbsql
+with exdbsql.connect(sys.argv[1]) as con:
+    dictionary = con._session.dictionary
+    print(*dictionary.tables["t"].column_names, len(dictionary.indexes))
+    print(*con.execute("SELECT * FROM t WHERE c = ? AND w @@ ?", ["ann", "a"]).fetchone(), sep="|")
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("commit", [released.COMMIT, released.LEVEL_1_COMMIT])
+def test_a_released_client_reads_the_types_of_extensions(tmp_path, commit):
+    with released.running(tmp_path, "", upgraded={0, 1, 2}) as cluster, cluster.connect_consistent(0) as connection:
+        for statement in SEARCHABLE.split(";"):
+            connection.execute(statement)
+        assert released.run(SEARCH, f"exdb://{cluster.address(0)}/", commit=commit).splitlines() == [
+            "c h v w r b z a s 4",
+            """Ann|"a"=>"1"|[1,2]|'a':1|[1,3)|01|10:00:00+02|['Bo']|s""",
+        ]

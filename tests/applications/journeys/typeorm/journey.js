@@ -30,6 +30,15 @@ const ents = v => [
   ...(v > 1
     ? [new T.EntitySchema({ name: 'jar', columns: { id: { type: 'uuid', primary: true, generated: 'uuid' } } })]
     : []),
+  ...(v > 2
+    ? [
+        new T.EntitySchema({
+          name: 'visit',
+          columns: { id: { type: 'int', primary: true, generated: true }, during: { type: 'daterange' }, yard: { type: 'int' } },
+          exclusions: [{ expression: 'USING gist ("yard" WITH =, "during" WITH &&)' }],
+        }),
+      ]
+    : []),
 ]
 const nodes = process.env.URLS.split(' ')
 let bad = 0,
@@ -76,6 +85,14 @@ const clean = async d =>
   await step('uuid key', 2, async d => {
     await d.synchronize()
     await d.getRepository('jar').save({})
+  })
+  await step('exclusion', 3, async d => {
+    await d.synchronize()
+    await clean(d)
+    const book = (yard, during) => d.getRepository('visit').save({ yard, during })
+    await book(1, '[2020-01-01,2020-01-05)')
+    await book(2, '[2020-01-01,2020-01-05)')
+    await A.rejects(book(1, '[2020-01-04,2020-01-06)'), { code: '23P01' })
   })
   await step('dropDatabase', 0, d => d.dropDatabase())
   process.exit(bad)
