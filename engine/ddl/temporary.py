@@ -23,6 +23,7 @@ from exdbsql.engine.txn.catalogs import (
     Step,
     no_temporary_tables,
 )
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.changes.temporary_objects import merged_dictionary, with_borrowed, without_borrowed
 from exdbsql.schema.changes.type_rules import dependents_of
@@ -50,6 +51,7 @@ from exdbsql.schema.model.ddl_statements import (
     CreateView,
     DdlStatement,
     Drop,
+    DropExtension,
     DropIndex,
     DropRoutine,
     DropSequence,
@@ -144,7 +146,7 @@ def split_drop(statement: DdlStatement, temporary: PrivateCatalog | None) -> lis
 
 
 def changes_used_type(statement: DdlStatement, temporary: PrivateCatalog | None) -> bool:
-    """Whether a statement drops or alters a type or routine that a temporary object uses. It applies to both then."""
+    """Whether a statement drops or alters a type, routine or extension that a temporary object uses. It applies to both then."""
     names: tuple[str, ...]
     match statement:
         case DropType():
@@ -156,6 +158,8 @@ def changes_used_type(statement: DdlStatement, temporary: PrivateCatalog | None)
         case DropRoutine() | AlterRoutine() if temporary is not None:
             targets = statement.names if isinstance(statement, DropRoutine) else (statement.target,)
             return bool(temporary.dictionary.dependents(*(("routine", one.name) for one in targets)))
+        case DropExtension() if temporary is not None:
+            return bool(temporary.dictionary.dependents(*(("extension", bare_name(one)) for one in statement.names)))
         case _:
             return False
     return temporary is not None and any(dependents_of(name, temporary.dictionary) for name in names)
@@ -217,6 +221,10 @@ def execute_temporary(
     if isinstance(statement, DropRoutine | AlterRoutine):  # The roles are not in this dictionary.
         merged_dictionary(below, before.dictionary).with_ddl(statement)
         statement = replace(statement, role=SUPERUSER)
+    if isinstance(statement, DropExtension):  # A view binds only beside the permanent relations that it reads.
+        kept, own = merged_dictionary(below, before.dictionary).with_ddl(statement), before.dictionary
+        own = own.changed(views=own.views.without(name for name in own.views if name not in kept.views))
+        before = replace(before, base=own, dictionary=own)
     dictionary = with_borrowed(before.dictionary, below, statement)
     after = execute_privately(transaction, replace(before, dictionary=dictionary), Step(statement, ""))
     own = without_borrowed(after.dictionary)

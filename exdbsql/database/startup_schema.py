@@ -92,10 +92,10 @@ def _load(text: str, source: str | Path, overrides: Overrides | None) -> Diction
 
 
 def _as_at_level_1(dictionary: Dictionary) -> Dictionary:
-    """Drop the methods of the indexes if feature level 1 has everything else."""
+    """Drop the methods and options of the indexes if feature level 1 has everything else."""
     indexes = dictionary.indexes
     for name, index in dictionary.indexes.items():
-        if index.method != "btree":
+        if index.method != "btree" or index.options:
             indexes = indexes.set(name, index.as_btree())
     if indexes is not dictionary.indexes:
         with suppress(Error), overriding(LEVEL_1_RULES):

@@ -27,7 +27,7 @@ from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.table_changes import release_sequences, sequence_users, with_own_sequence
 from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
-from exdbsql.schema.changes.type_rules import require_types
+from exdbsql.schema.changes.type_rules import in_use, require_types
 from exdbsql.schema.changes.view_dependencies import (
     RelationChange,
     require_no_view_uses,
@@ -189,6 +189,10 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
     lost = [key for key in table.unique_keys if name in key.columns]
     dictionary = require_unreferenced(dictionary, table, lost, cascade=action.cascade)
     gone = indexes_using(dictionary, table.name, name)
+    for index in (dictionary.indexes[one] for one in sorted(gone) if not action.cascade):
+        if index.exclusion is not None and name not in (*index.column_names, *index.include):
+            line = f"constraint {index.name} on table {table.name} depends on column {name} of table {table.name}"
+            raise in_use(f"column {name} of table {table.name}", [line])
     dictionary = release_indexes(dictionary, gone, cascade=action.cascade)
     table = dictionary.table(table.name)
     made = replace(

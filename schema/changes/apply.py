@@ -10,7 +10,7 @@ from exdbsql.schema.changes.composite_changes import with_current_types
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.extension_changes import EXTENSION_CHANGES
 from exdbsql.schema.changes.extension_uses import require_extensions
-from exdbsql.schema.changes.index_changes import create_index, drop_indexes
+from exdbsql.schema.changes.index_changes import alter_index, create_index, drop_indexes
 from exdbsql.schema.changes.materialized_views import MATERIALIZED_VIEW_CHANGES, with_materialized_views
 from exdbsql.schema.changes.namespace_changes import NAMESPACE_CHANGES
 from exdbsql.schema.changes.object_changes import (
@@ -24,7 +24,7 @@ from exdbsql.schema.changes.object_changes import (
     drop_views,
     no_effect,
 )
-from exdbsql.schema.changes.object_renames import rename_index, rename_view
+from exdbsql.schema.changes.object_renames import rename_view
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.ownership import authorize_ddl, set_view_options, with_owners
 from exdbsql.schema.changes.privilege_changes import change_access
@@ -67,7 +67,7 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
     DropTable: drop_tables,
     AlterTable: alter_table,
     CreateIndex: create_index,
-    AlterIndex: rename_index,
+    AlterIndex: alter_index,
     DropIndex: drop_indexes,
     CreateType: create_type,
     AlterType: alter_type,

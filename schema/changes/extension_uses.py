@@ -18,8 +18,9 @@ from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import DropColumn
 from exdbsql.schema.model.dependencies import Member, declared_members
-from exdbsql.schema.model.extensions import mentioned_extensions
+from exdbsql.schema.model.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.model.routine_lookup import support_calls, support_functions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
 from exdbsql.schema.model.triggers import Trigger
@@ -35,8 +36,10 @@ def dependents(dictionary: "Dictionary", name: str) -> list[Use]:
     """The objects that depend on an extension directly. The places are those of `StoredText` and `Member`."""
     own = bare_name(name)
     without = _without(dictionary, lambda other: bare_name(other) == own)
-    found = []
-    for part, _, value in entries_with(dictionary, ("extension", name)):
+    found: list[Use] = []
+    temporary = [one for one in entries_with(dictionary, ("extension", own)) if _is_temporary(dictionary, *one)]
+    for part, _, value in entries_with(dictionary, ("extension", name)) + temporary * (name != own):
+        found += [Use(one) for one in value if _has_support_from(dictionary, one, own)] if part == "routines" else ()
         members = (one for one in declared_members(part, value) if one.extension == own)
         found += [Use(*one[2:]) for one in members if one.name or _is_scalar(dictionary, one)]
         for text in texts_of(part, value):
@@ -44,6 +47,13 @@ def dependents(dictionary: "Dictionary", name: str) -> list[Use]:
                 is_whole = isinstance(text.owner, Routine | Trigger)
                 found.append(Use(text.owner) if is_whole else Use(text.owner, text.place, text.member))
     return found
+
+
+def _has_support_from(dictionary: "Dictionary", routine: Routine, extension: str) -> bool:
+    """Whether an aggregate calls a function of an extension."""
+    defined = support_functions(dictionary, routine)
+    names = (name for field, (name, _) in support_calls(routine).items() if field not in defined)
+    return any(one.name == extension for name in names for one in providers(name))
 
 
 def _is_scalar(dictionary: "Dictionary", member: Member) -> bool:

@@ -1,13 +1,15 @@
-"""Applies CREATE INDEX and DROP INDEX to a dictionary."""
+"""Applies CREATE INDEX, ALTER INDEX and DROP INDEX to a dictionary."""
 
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.alter_rules import release_indexes
+from exdbsql.schema.changes.object_renames import rename_index
 from exdbsql.schema.changes.type_rules import require_no_composite
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.ddl_statements import CreateIndex, DropIndex
+from exdbsql.schema.model.ddl_statements import AlterIndex, CreateIndex, DropIndex
 from exdbsql.schema.model.table_rules import complete_index
 
 if TYPE_CHECKING:
@@ -22,6 +24,18 @@ def create_index(dictionary: "Dictionary", stmt: CreateIndex) -> "Dictionary":
     index = complete_index(stmt.index, dictionary.table(stmt.index.table), taken)
     require_no_composite(index.name, dictionary.types)
     return dictionary.changed(indexes=dictionary.indexes.set(index.name, index))
+
+
+def alter_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
+    """The dictionary with the index renamed, or with its options changed. The index of a key has no options."""
+    if not stmt.options or stmt.name not in dictionary.relation_names():
+        return rename_index(dictionary, stmt)
+    if (old := dictionary.indexes.get(stmt.name)) is None:
+        return dictionary
+    kept = (pair for pair in old.options if pair[0] not in dict(stmt.options))
+    options = (*kept, *((name, value) for name, value in stmt.options if value is not None))
+    index = complete_index(replace(old, options=options), dictionary.table(old.table), ())
+    return dictionary if index == old else dictionary.changed(indexes=dictionary.indexes.set(index.name, index))
 
 
 def drop_indexes(dictionary: "Dictionary", stmt: DropIndex) -> "Dictionary":

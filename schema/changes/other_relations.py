@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 def for_actual_kind(dictionary: "Dictionary", statement: ddl.DdlStatement) -> ddl.DdlStatement:
     """The equivalent statement for the kind of relation that `statement` names, or `statement` itself."""
     if type(statement) is ddl.AlterIndex:
-        if dictionary.kind_of_relation(statement.name) in ("INDEX", "CONSTRAINT"):
+        if statement.options or dictionary.kind_of_relation(statement.name) in ("INDEX", "CONSTRAINT"):
             return statement
         return _rename(dictionary, statement.name, statement.new_name, statement.role)
     if type(statement) is not ddl.AlterTable or statement.name in dictionary.tables:

@@ -87,6 +87,8 @@ def _removal(dictionary: "Dictionary", use: Use) -> ddl.DdlStatement | None:
         if not isinstance(old := dictionary.types.get(name), Domain):
             return None
         return ddl.AlterDomain(old, replace(old, checks=tuple(c for c in old.checks if c.name != member)))
+    if use.place == "index" and (index := dictionary.indexes.get(name)) is not None and index.exclusion is not None:
+        return ddl.AlterTable(index.table, (DropConstraint(name, True),))
     drops = {
         "query": ddl.DropMaterializedView if name in dictionary.tables else ddl.DropView,
         "index": ddl.DropIndex,

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
@@ -20,6 +21,7 @@ from exdbsql.schema.model.table import Table, View
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
+    from exdbsql.schema.model.search_path import Names
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +45,8 @@ class ViewResolver:
     called_routines: Callable[[StoredText, "Dictionary"], dict[int, Routine]]
     result_type: Callable[[str, "Dictionary"], str]
     is_built_in_function: Callable[[str], bool]
+    is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
+    qualified_statement: Callable[[str, Routine | None, "Names"], str]
 
 
 _resolver: ViewResolver | None = None

@@ -49,7 +49,8 @@ def _read_operator(reader: TokenReader) -> str:
     is_wrapped = reader.accept("operator")
     if is_wrapped:
         reader.expect_symbol("(")
-    if reader.accept("pg_catalog") or reader.accept("public"):
+    if (second := reader.peek(1)) is not None and second.is_symbol("."):  # An extension's operator is in every schema.
+        reader.name("a schema")
         reader.expect_symbol(".")
     token = reader.peek()
     if token is None or token.kind is not TokenKind.SYMBOL or token.is_symbol("(", ")", "[", "]", ",", ".", ";", "::"):

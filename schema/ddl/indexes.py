@@ -3,6 +3,7 @@
 The engine checks the method and the classes (:mod:`exdbsql.engine.mvcc.index_methods`).
 """
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.ddl.constraints import within
@@ -34,7 +35,9 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     accept_tablespace(reader)
     condition = _read_condition(reader, table)
     index = IndexDef(name, table, columns, unique, condition, include, nulls_equal, method, tuple(options.items()))
-    return CreateIndex(index.as_btree() if method == "btree" else index, if_not_exists, concurrently)
+    if method == "btree":
+        index = replace(index.as_btree(), options=index.options)
+    return CreateIndex(index, if_not_exists, concurrently)
 
 
 def _read_columns(reader: TokenReader, table: str) -> tuple[IndexColumn, ...]:

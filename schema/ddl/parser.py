@@ -13,6 +13,7 @@ from typing import Final
 
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.statements import split_tokens
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import Token, tokenize
 from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
@@ -27,7 +28,12 @@ from exdbsql.schema.ddl.namespaces import read_namespace_statement
 from exdbsql.schema.ddl.routines import read_routine_statement
 from exdbsql.schema.ddl.script_types import ScriptTypes
 from exdbsql.schema.ddl.sequences import read_sequence_name, read_sequence_options
-from exdbsql.schema.ddl.storage import accept_column_setting, accept_parameter_change, accept_tablespace
+from exdbsql.schema.ddl.storage import (
+    accept_column_setting,
+    accept_parameter_change,
+    accept_tablespace,
+    read_parameters,
+)
 from exdbsql.schema.ddl.table import read_create_table
 from exdbsql.schema.ddl.triggers import read_trigger_statement
 from exdbsql.schema.ddl.types import read_alter_type, read_create_type
@@ -203,6 +209,9 @@ def _read_rename(reader: TokenReader) -> DdlStatement:
     if kind.is_word("view") and has_list and (verb := reader.accept_one_of("set", "reset")):
         options = {option: on and verb.is_word("set") for option, on in read_view_options(reader).items()}
         return SetViewOptions(name, options, if_exists)
+    if kind.is_word("index") and has_list and (verb := reader.accept_one_of("set", "reset")):
+        given = tuple((key, value if verb.is_word("set") else None) for key, value in read_parameters(reader).items())
+        return AlterIndex(name, bare_name(name), if_exists, given)
     if accept_parameter_change(reader) or (kind.is_word("index") and _accept_index_setting(reader)):
         return NoEffect(what, None if if_exists else name)
     if kind.is_word("view") and not reader.next_is("rename", "to") and reader.accept("rename"):

@@ -1,10 +1,10 @@
 """`ResolvingReader`, which resolves the names in DDL with a search path and records their replacements."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.manifests import install_hint, listing
+from exdbsql.schema.base.manifests import Manifest, install_hint, listing
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
     SYSTEM_SCHEMAS,
@@ -15,13 +15,20 @@ from exdbsql.schema.base.stored_names import (
 )
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.changes.routine_uses import call_name
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.references import Reference
 from exdbsql.schema.model.routine_lookup import matching, not_unique
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.search_path import STORED_PATH, Names, missing_schema
 from exdbsql.schema.model.stored_calls import Call
-from exdbsql.schema.sqlstate import DUPLICATE_DATABASE, INVALID_TABLE_DEFINITION, UNDEFINED_FUNCTION, UNDEFINED_OBJECT
+from exdbsql.schema.sqlstate import (
+    DEPENDENT_OBJECTS_STILL_EXIST,
+    DUPLICATE_DATABASE,
+    INVALID_TABLE_DEFINITION,
+    UNDEFINED_FUNCTION,
+    UNDEFINED_OBJECT,
+)
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import invisible_type, names_folder_type, unreserved_folder
 
@@ -45,6 +52,7 @@ class ResolvingReader(TokenReader):
         self._is_lenient = "exists" in words
         self._creates = tokens[0].is_word("create") and self.kind not in ("index", "constraint", *_CODE_KINDS)
         self._is_temporary = bool(self.kind) and not {"temp", "temporary"}.isdisjoint(words[: words.index(self.kind)])
+        self._drops = tokens[0].is_word("drop")
         self._created: dict[tuple[str, ...], str] = {}
         self.slices: set[tuple[int, int]] = set()
         """The spans that the parser has taken as text. They include all expressions, queries and bodies."""
@@ -88,8 +96,21 @@ class ResolvingReader(TokenReader):
             self._require_schema(parts)
             resolve = self._names.type if self._names_types else self._names.relation
             stored = self._created.get(parts) or resolve(parts)
+            if self._drops and self._names_types and stored not in self._names.dictionary.types:
+                self._refuse_member("type", parts, listing("types", parts[-1]))
         self.note_name(stored, parts, start, end)
         return stored
+
+    def _refuse_member(self, kind: str, parts: tuple[str, ...], folders: Iterable[Manifest]) -> None:
+        """Raise 2BP01 if the name in a DROP means a member of one of these extensions."""
+        *_, schema, name = None, *parts
+        for one in folders:
+            if one.version and self._names.reaches(one, schema):
+                raise ProgrammingError(
+                    f"cannot drop {kind} {name} because extension {one.name} requires it",
+                    sqlstate=DEPENDENT_OBJECTS_STILL_EXIST,
+                    hint=f"You can drop extension {one.name} instead.",
+                )
 
     def _require_schema(self, parts: tuple[str, ...]) -> None:
         is_known = len(parts) != 2 or parts[0] == TEMPORARY_SCHEMA or self._names.has_schema(parts[0])
@@ -115,6 +136,12 @@ class ResolvingReader(TokenReader):
             found = [one for name in candidates for one in matching(names.dictionary, wanted._replace(name=name))]
             if wanted.arguments is None and wanted.kind != "support" and len({one.signature for one in found}) > 1:
                 raise not_unique(wanted._replace(name=parts[-1]))
+            if self._drops and not found and wanted.kind != "procedure":
+                types = None if wanted.arguments is None else [a.type for a in wanted.arguments if a.mode != "out"]
+                folders = (
+                    one for one in listing("functions", parts[-1]) if resolver().is_member(one, parts[-1], types)
+                )
+                self._refuse_member("function", parts, folders)
             stored = found[0].name if found else parts[-1] if wanted.kind == "support" else stored
             if not found and stored == parts[-1] and listing("functions", stored):
                 self.replacements[start, end] = f" {quote_name(stored)} "

@@ -219,11 +219,12 @@ class CreateSequence(Statement):
 
 @dataclass(frozen=True, slots=True)
 class AlterIndex(Statement):
-    """``ALTER INDEX ... RENAME TO``."""
+    """``ALTER INDEX ... RENAME TO``, or SET or RESET of `options`. The value None resets an option."""
 
     name: str
     new_name: str
     if_exists: bool = False
+    options: tuple[tuple[str, str | None], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

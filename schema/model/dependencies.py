@@ -34,7 +34,7 @@ from exdbsql.schema.base.stored_names import (
 from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.expressions import referenced_sequences, referenced_types
-from exdbsql.schema.model.extensions import mentioned_extensions
+from exdbsql.schema.model.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.queries import read_relations, types_in_query
 from exdbsql.schema.model.references import Reference, code_references, expression_references
@@ -176,7 +176,9 @@ def _type_terms(declared: Iterable[SqlType]) -> Iterator[Term]:
 def _routine_terms(routine: Routine) -> Iterator[Term]:
     yield from ((word, name) for name in filter(None, map(user_type_name, routine.types)) for word in ("type", "name"))
     if (options := routine.aggregation) is not None:
-        yield from (("routine", name) for name in (options.transition, options.final, options.combine) if name)
+        for name in filter(None, (options.transition, options.final, options.combine)):
+            yield "routine", name
+            yield from (_extension_term(routine.name, one.name) for one in providers(name))
 
 
 def _comment_terms(key: CommentKey) -> Iterator[Term]:

@@ -175,7 +175,7 @@ class IndexDef:
         where: text of the condition of the rows that a partial index holds, or None.
         include: columns after INCLUDE: not part of the key; rows are in memory, so they change nothing.
         nulls_not_distinct: a unique index treats NULLs as equal.
-        options: the names and values after WITH. A btree index keeps none.
+        options: the names and values after WITH.
     """
 
     name: str

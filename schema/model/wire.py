@@ -97,14 +97,14 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
 def index_to_wire(index: IndexDef) -> list[Any]:
     """name, table, columns with directions, expressions and ends of NULLs, unique, condition, INCLUDE, NULLS NOT DISTINCT.
 
-    The method and the options follow unless it is a btree index. An EXCLUDE constraint adds its operators and timing.
+    The method and the options follow unless it is a btree index without options. An EXCLUDE constraint adds its operators and timing.
     """
     columns = [
         [c.name, c.descending, c.expression, c.nulls_swapped, *filter(None, [c.operator_class, c.class_sql])]
         for c in index.columns
     ]
     rest: list[Any] = [list(index.include), index.nulls_not_distinct]
-    if index.method != "btree" or index.exclusion:
+    if index.method != "btree" or index.options or index.exclusion:
         rest += [index.method, list(map(list, index.options))]
     if one := index.exclusion:
         rest += [list(one.operators), one.deferrable, one.initially_deferred]

@@ -52,7 +52,7 @@ def read_expression(reader: Reader, above: int = 0) -> Expression:
     """Read an expression, up to the first operator whose precedence is not higher than `above`."""
     first, distances, count = reader.at, reader.distances, reader.placeholders.count
     left = _prefixed(reader)
-    while (level := _precedence(reader)) > above:
+    while (level := next_precedence(reader)) > above:
         if level <= AND:
             left = _chain(reader, left, level)
         elif level == IS:
@@ -76,7 +76,7 @@ def read_expression(reader: Reader, above: int = 0) -> Expression:
     return left if same(left, loose) else nodes.TwoGroupings(left.start, left, loose)
 
 
-def _precedence(reader: Reader) -> int:
+def next_precedence(reader: Reader) -> int:
     """The precedence of the operator that comes next, or 0. A keyword that ends a select item is its label."""
     key = reader.key
     level = _WORDS.get(key)
@@ -110,20 +110,20 @@ def _prefixed(reader: Reader) -> Expression:
         return nodes.Prefix(start, key, read_expression(reader, SIGN))
     is_operator = OPERATOR_CHARACTERS.issuperset(key) and key != "*" and _SYMBOLS.get(key, OTHER) in (MATCH, OTHER)
     if is_operator or (key == "operator" and reader.peek() == "("):
-        op = _operator_name(reader) if key == "operator" else reader.take().value
+        op = read_operator_name(reader) if key == "operator" else reader.take().value
         return nodes.Prefix(start, op, read_prefix_operand(reader))
     return operands.read_operand(reader)
 
 
 def _chain(reader: Reader, first: Expression, level: int) -> Expression:
     start, args = reader.start, [first]
-    while _precedence(reader) == level:
+    while next_precedence(reader) == level:
         reader.take()
         args.append(read_expression(reader, level))
     return nodes.Logical(start, "and" if level == AND else "or", args)
 
 
-def _operator_name(reader: Reader) -> str:
+def read_operator_name(reader: Reader) -> str:
     """The lexer makes every ``?`` a placeholder. Where an operator stands, it is a part of that operator."""
     if reader.accept("operator", "("):
         if reader.is_name():  # The operators of extensions are visible in every schema.
@@ -131,7 +131,7 @@ def _operator_name(reader: Reader) -> str:
             reader.expect(".")
         if reader.key != PARAMETER and not OPERATOR_CHARACTERS.issuperset(reader.key):
             raise reader.error(expected="an operator")
-        op = _operator_name(reader)
+        op = read_operator_name(reader)
         reader.expect(")")
         return op
     op = reader.take().value
@@ -141,7 +141,7 @@ def _operator_name(reader: Reader) -> str:
 
 
 def _binary(reader: Reader, left: Expression, level: int) -> Expression:
-    start, op = reader.start, _operator_name(reader)
+    start, op = reader.start, read_operator_name(reader)
     if reader.key in _QUANTIFIERS:
         return _quantified(reader, start, op, left)
     right = read_expression(reader, level)

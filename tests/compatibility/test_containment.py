@@ -77,7 +77,12 @@ def test_the_optional_fields_that_level_1_lacks():
     locks = {f"{name}.locks" for name in ("Select", "SetOperation", "Values")}
     routines = {"GrantPrivileges.routines", "SetOwner.routine"}
     waivers = {"Table.enforces_references", "ValidateConstraint.is_valid"}
-    methods = {"IndexDef.method", "IndexDef.options", "IndexColumn.class_sql"}  # Level 1 parses and discards them.
+    methods = {
+        "AlterIndex.options",
+        "IndexDef.method",
+        "IndexDef.options",
+        "IndexColumn.class_sql",
+    }  # Level 1 parses and discards them.
     exclusions = {f"Create{name}.exclusions" for name in ("Table", "TableLike", "MaterializedView")}
     others = {"AlterView.column", "IndexDef.exclusion", "Join.using_alias", "TableFunction.columns"}
     assert unknown == {*locks, *routines, *waivers, *methods, *exclusions, *others}

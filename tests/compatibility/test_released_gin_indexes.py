@@ -10,6 +10,8 @@ CREATE TABLE t (id integer PRIMARY KEY, name text, tags text[], doc jsonb);
 CREATE INDEX by_doc ON t USING gin (doc jsonb_path_ops) WITH (fastupdate = off);
 CREATE INDEX by_tags ON t USING gin (tags);
 CREATE INDEX by_name ON t USING gin (name gin_trgm_ops);
+CREATE INDEX by_both ON t (id, name) WITH (fillfactor = 80);
+ALTER INDEX by_both SET (fillfactor = 70);
 """
 ROWS = """INSERT INTO t VALUES (1, 'x', '{a,b}', '{"k": [1]}'), (2, 'y', '{b}', '{"k": [2]}');"""
 STORE = """
@@ -59,6 +61,18 @@ def test_a_mixed_cluster_agrees_on_the_definitions(tmp_path):
     with released.running(tmp_path, SCHEMA, upgraded={2}) as cluster:
         old, new = cluster.connect_consistent(0), cluster.connect_consistent(2)
         new.execute("CREATE INDEX by_k ON t USING gin ((doc -> 'k'))")
+        new.execute("CREATE INDEX filled ON t (id, tags) WITH (fillfactor = 80)")
+        new.execute("ALTER INDEX filled SET (fillfactor = 70)")
+        new.execute("BEGIN")
+        new.execute("ALTER INDEX filled SET (fillfactor = 60)")
+        new.execute("COMMIT")
+        for text in (
+            "CREATE EXTENSION hstore",
+            "ALTER TABLE t ADD v tsvector",
+            "ALTER TABLE t ADD EXCLUDE (id WITH =)",
+        ):
+            with pytest.raises(exdbsql.NotSupportedError, match="level 2"):
+                new.execute(text)
         old.execute(ROWS)
         check(new, SERVED | {"doc -> 'k' @> '1'": "Bitmap Index Scan on by_k"})
         assert new.execute("SHOW CREATE TABLE t").fetchall() == old.execute("SHOW CREATE TABLE t").fetchall()

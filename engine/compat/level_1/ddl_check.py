@@ -14,12 +14,14 @@ from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, SetType
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
+    AlterIndex,
     AlterTable,
     AlterType,
     CreateIndex,
     CreateTable,
     CreateView,
     DdlStatement,
+    NoEffect,
 )
 from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexDef
 from exdbsql.schema.types import type_names
@@ -63,6 +65,8 @@ def shape(tokens: list[Token]) -> str:
 def _read_ddl(current: AnyFunction, reader: TokenReader) -> DdlStatement:
     start = reader.offset
     statement: DdlStatement = current(reader)
+    if isinstance(statement, AlterIndex) and statement.options:
+        return NoEffect("ALTER INDEX", None if statement.if_exists else statement.name)
     text = reader.slice(start, reader.previous_end())
     if isinstance(statement, CreateIndex):
         if statement.index.method not in BUILT_IN_METHODS:

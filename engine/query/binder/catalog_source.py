@@ -79,6 +79,7 @@ class BoundSource(CatalogSource):
     ) -> tuple[ExpressionBinder, list[syntax.Expression]]:
         parsed = parse_statement(f"SELECT {text}")
         context = StatementContext.of(parsed, self.dictionary, ())
+        context.node_types = {} if self.names.extensions else None
         scope = Scope(context)
         if table is not None:
             for alias in aliases or (table.name,):
@@ -108,7 +109,7 @@ class BoundSource(CatalogSource):
 
     def body_sql(self, routine: Routine) -> str:
         if routine.body_form == "atomic":
-            statements = (shown_text(one.text, self.names, query=True) for one in split_statements(routine.body))
+            statements = (self._statement_sql(one.text, routine) for one in split_statements(routine.body))
             return "BEGIN ATOMIC\n" + "".join(f" {text};\n" for text in statements) + "END"
         types = [base_and_domain(self.routine_type(one.type))[0] for one in routine.inputs]
         columns = tuple(Column(one.name, t) for one, t in zip(routine.inputs, types, strict=True) if one.name)
@@ -123,7 +124,12 @@ class BoundSource(CatalogSource):
         binder, nodes = bind_stored(self._parsed, text, table)
         return bind_stored(binder.bind, nodes[0]).type or TEXT
 
+    def _statement_sql(self, text: str, routine: Routine | None = None) -> str:
+        if self.names.extensions:
+            text = resolver().qualified_statement(text, routine, self.names)
+        return shown_text(text, self.names, query=True)
+
     def query_sql(self, name: str) -> str:
-        query = shown_text(resolver().resolved_query(self.queries[name], self.dictionary), self.names, query=True)
+        query = self._statement_sql(resolver().resolved_query(self.queries[name], self.dictionary))
         own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
         return f" {with_column_names(query, own, declared)};"

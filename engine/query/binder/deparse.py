@@ -12,20 +12,21 @@ from exdbsql.engine.query.binder.calls import is_built_in_function
 from exdbsql.engine.query.binder.casts import declared_type
 from exdbsql.engine.query.binder.catalog_functions import system_type_name
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.qualified_operators import LIKE_OPERATORS, with_qualified_operators
 from exdbsql.engine.query.binder.row_types import routine_type
+from exdbsql.engine.query.catalog.member_names import function_schema, operator_sql
 from exdbsql.engine.query.functions.conversions import common_type
-from exdbsql.engine.query.functions.registry import REGISTRY, folder_of
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.relative_dates import is_relative
 from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
-from exdbsql.schema.types.catalog_types import CatalogType
+from exdbsql.schema.types.catalog_types import CHAR, CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, JSONB, NUMERIC, TEXT, VARCHAR, SqlType, array_of
@@ -63,7 +64,8 @@ def deparse(binder: ExpressionBinder, node: syntax.Expression, text: str, names:
         binder.bind(node)  # pg_get_expr accepts any text.
         return _Printer(binder, names, pretty).print(node).text
     except DatabaseError:
-        return text if pretty or not isinstance(node, _PARENTHESIZED) else f"({text})"
+        shown = with_qualified_operators(binder.context.text, node, binder.context, names).removeprefix("SELECT ")
+        return shown if pretty or shown != text or not isinstance(node, _PARENTHESIZED) else f"({text})"
 
 
 def _unprintable() -> NotSupportedError:
@@ -81,7 +83,11 @@ def _constant(text: str, target: SqlType) -> str:
         return str(value).lower()
     if (kind == INTEGER and value >= 0) or (kind == NUMERIC and re.fullmatch(r"\d+\.\d+", shown)):
         return shown if kind == target else f"{shown}::{target}"
-    return f"{quote_text(shown)}::{target}"
+    return f"{quote_text(shown)}::{_type_sql(target)}"
+
+
+def _type_sql(t: SqlType) -> str:
+    return CHAR.alias + "[]" * t.is_array if (t.element or t) is CHAR else str(t)
 
 
 class _Printer:
@@ -150,7 +156,8 @@ class _Printer:
             case syntax.Prefix():
                 registered = extension_operators.overload(node.op, (self._type(node.operand),))
                 operand = self._as(node.operand, registered.args[0] if registered else None)
-                return self._compound(f"{node.op} {self._operand(operand)}")
+                op = operator_sql(node.op, registered.args, self._names) if registered else node.op
+                return self._compound(f"{op} {self._operand(operand)}")
             case syntax.Logical():
                 return self._logical(_AND if node.op == "and" else _OR, [self._as(one, BOOLEAN) for one in node.args])
             case syntax.Not():
@@ -176,7 +183,8 @@ class _Printer:
                 given = self._type(values)
                 left, element = implicit_casts.of_operator(node.op, self._type(node.left), given and given.element)
                 right = self._as(values, element and array_of(element))
-                return self._quantified(self._as(node.left, left), node.op, node.is_all, right)
+                op = operator_sql(node.op, (left, element), self._names)
+                return self._quantified(self._as(node.left, left), op, node.is_all, right)
             case syntax.Like():
                 return self._like(node)
         raise _unprintable()
@@ -229,6 +237,8 @@ class _Printer:
             return _Printed(f"{quote_text(operand.value)}::{name}")
         declared = declared_type(self._binder.context, node.type)
         target, domain = base_and_domain(declared)
+        if (target.element or target) is CHAR and isinstance(operand, syntax.String):
+            return self._as(operand, target)
         if isinstance(target, CatalogType) or name.startswith("reg"):
             raise _unprintable()
         if domain is not None:
@@ -267,18 +277,8 @@ class _Printer:
         second = self._path(right) if is_path else self._as(right, types[1])
         precedence = _ARITHMETIC.get(op, _OPERATOR)
         least = (_ATOM, _ATOM) if precedence == _OPERATOR else (precedence, precedence + 1)
-        text = f"{self._operand(first, least[0])} {word or self._operator(op, types)} {self._operand(second, least[1])}"
+        text = f"{self._operand(first, least[0])} {word or operator_sql(op, types, self._names)} {self._operand(second, least[1])}"
         return self._compound(text, precedence)
-
-    def _operator(self, op: str, types: implicit_casts.Types) -> str:
-        """An operator, qualified if it belongs to an extension that is not in the search path."""
-        folders = [folder_of(t) for t in types if t is not None and not t.is_array]
-        if all(t is not None and t.is_text for t in types):
-            folders += [one for one in listing("operators", op) if not one.types]
-        for folder in filter(None, folders):
-            if folder.name in self._names.extensions and not self._names.reaches(folder, None):
-                return f"OPERATOR({quote_name(self._names.extensions[folder.name])}.{op})"
-        return op
 
     def _path(self, node: syntax.Expression) -> _Printed:
         """A JSON path, which the binder takes for text."""
@@ -294,7 +294,7 @@ class _Printer:
         return self._logical(outer, tests) if node.symmetric else tests[0]
 
     def _like(self, node: syntax.Like) -> _Printed:
-        op = "!" * node.negated + {"like": "~~", "ilike": "~~*", "similar": "~"}[node.kind]
+        op = "!" * node.negated + LIKE_OPERATORS[node.kind]
         pattern = node.pattern
         if node.kind == "similar" or node.escape is not None:
             function = "similar_to_escape" if node.kind == "similar" else "like_escape"
@@ -316,7 +316,8 @@ class _Printer:
             left, element = implicit_casts.of_operator(op, own, common)
             values = _Printed(f"ARRAY[{self._list(fixed, [common] * len(fixed))}]")
             values = values if element in (None, common) else self._cast(values, f"{element}[]")
-            tests.append(self._quantified(self._as(node.operand, left), op, node.negated, values))
+            shown = operator_sql(op, (left, element), self._names)
+            tests.append(self._quantified(self._as(node.operand, left), shown, node.negated, values))
         tests += [self._binary(node.operand, op, item) for item in node.items if item not in fixed]
         result = tests[0]
         for test in tests[1:]:
@@ -417,7 +418,8 @@ class _Printer:
             parts[1] = self._path(args[1])
         texts = [part.text for part in parts]
         if not node.is_sql_form:
-            return _Printed(f"{'pg_catalog.' * (not is_built_in_function(name))}{quote_name(name)}({', '.join(texts)})")
+            schema = function_schema(name, types, self._names) if is_built_in_function(name) else "pg_catalog."
+            return _Printed(f"{schema}{quote_name(name)}({', '.join(texts)})")
         if name == "extract" and isinstance(args[0], syntax.String) and args[0].value.isalpha():
             return _Printed(f"EXTRACT({args[0].value} FROM {texts[1]})")
         if name in _TRIMMED_SIDES or name in ("substring", "overlay", "position"):  # These hide implicit casts.

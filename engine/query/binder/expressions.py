@@ -107,7 +107,7 @@ class ExpressionBinder:
         self.grouping = grouping
         self.sets = sets
         self.windows = windows
-        self._methods = binding_methods()
+        self._methods = binding_methods() if context.node_types is None else _RECORDING
 
     @recursive
     def bind(self, node: syntax.Expression) -> Expr:
@@ -457,6 +457,16 @@ _METHODS: Final[Methods] = {
     syntax.Field: calls.field,
     syntax.Call: calls.bind,
 }
+
+
+def _recorded(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
+    bound, types = binding_methods()[type(node)](binder, node), binder.context.node_types
+    assert types is not None
+    types[node] = bound.type
+    return bound
+
+
+_RECORDING: Final[Methods] = dict.fromkeys(_METHODS, _recorded)
 
 
 @overridable

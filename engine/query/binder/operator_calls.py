@@ -44,6 +44,8 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
         else:
             result = applied(binder, part, Accumulator(result.type, result.nullable), right)
             steps.append(result)
+        if binder.context.node_types is not None:
+            binder.context.node_types[part] = result.type
     return Fold(result.type, result.nullable, first, tuple(steps)) if steps else result
 
 

@@ -15,7 +15,13 @@ from exdbsql.engine.query.definitions.expression_checks import (
     default_is_volatile,
 )
 from exdbsql.engine.query.definitions.index_functions import index_function, part_types
-from exdbsql.engine.query.definitions.routine_resolution import BindStatement, called_routines, result_type
+from exdbsql.engine.query.definitions.routine_resolution import (
+    BindStatement,
+    called_routines,
+    is_member,
+    qualified_statement,
+    result_type,
+)
 from exdbsql.engine.query.definitions.row_functions import (
     accepted_function,
     change_function,
@@ -46,4 +52,5 @@ COMPILER: Final = DefinitionCompiler(
 def view_resolver(bind: BindStatement) -> ViewResolver:
     """The functions that the dictionary calls. `bind` binds a statement of any kind."""
     queries = column_names, resolved_query, used_columns, adapted_query
-    return ViewResolver(*queries, bind_expression, partial(called_routines, bind), result_type, is_built_in_function)
+    routines = partial(called_routines, bind), result_type, is_built_in_function, is_member
+    return ViewResolver(*queries, bind_expression, *routines, partial(qualified_statement, bind))

@@ -1,13 +1,16 @@
 """Tells the dictionary which routines its stored texts call, and checks the defaults of arguments."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 from exdbsql.engine.query.binder.definitions import new_expression, stored_expression
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.qualified_operators import with_qualified_operators
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.binder.routine_aggregates import applied
 from exdbsql.engine.query.binder.routine_calls import typed_call
 from exdbsql.engine.query.binder.row_types import routine_type
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.engine.query.semantics.polymorphism import polymorphism
@@ -15,6 +18,8 @@ from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -68,7 +73,7 @@ def _bound(
 
 
 def _bound_statement(
-    bind: BindStatement, sql: str, dictionary: Dictionary, routine: Routine | None
+    bind: BindStatement, sql: str, dictionary: Dictionary, routine: Routine | None, *, with_types: bool = False
 ) -> tuple[syntax.Node, StatementContext]:
     parsed = parse_statement(sql, in_routine=routine is not None)
     if routine is None:
@@ -78,9 +83,23 @@ def _bound_statement(
         assert types is not None
         variables = VariableUses(SqlArguments(typed_call(dictionary, routine, types)))
         context = StatementContext.in_routine(parsed, Names(dictionary, STORED_PATH), variables)
-    context.only_checks = True
+    context.only_checks, context.node_types = True, {} if with_types else None
     bind(parsed.tree, context)
     return parsed.tree, context
+
+
+def qualified_statement(bind: BindStatement, sql: str, routine: Routine | None, names: Names) -> str:
+    """A stored query, or a statement of a routine, with the schemas that the operators of extensions need."""
+    bound = partial(_bound_statement, bind, sql, names.dictionary, routine, with_types=True)
+    tree, context = in_utc(bind_stored, bound)
+    return with_qualified_operators(sql, tree, context, names)
+
+
+def is_member(folder: Manifest, function: str, types: Sequence[str] | None) -> bool:
+    """Whether a folder has a function for these types of a routine's arguments. None stands for any types."""
+    wanted = types and tuple(text.removeprefix("pg_catalog.") for text in types)
+    found = (one for owner, _, one in REGISTRY.named(function) if owner is folder)
+    return any(wanted is None or one.args == tuple(wanted) for one in found)
 
 
 def result_type(expression: str, dictionary: Dictionary) -> str:

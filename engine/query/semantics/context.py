@@ -73,6 +73,7 @@ class StatementContext:
         session_names: in the query of a view, the names of the session. The system catalogs show its database.
         variables: set for a statement of a routine, which has no lifted literals and no other parameters.
         called: the routine of the dictionary that each call means.
+        node_types: if set, it receives the type of each expression.
         defined_rows: the type that a column definition list gives to a call in FROM.
         procedure: the procedure of a CALL statement.
         inlining: the functions whose bodies are being bound in place of their calls.
@@ -100,6 +101,7 @@ class StatementContext:
     session_names: Names | None = None
     variables: VariableUses | None = None
     called: dict[syntax.Node, Routine] = field(default_factory=dict)
+    node_types: dict[syntax.Node, SqlType | None] | None = None
     defined_rows: dict[syntax.Node, SqlType] = field(default_factory=dict)
     procedure: RoutineCall | None = None
     inlining: tuple[Routine, ...] = ()

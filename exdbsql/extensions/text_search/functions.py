@@ -23,6 +23,7 @@ from exdbsql.extensions.text_search.rewriting import rewrite
 from exdbsql.extensions.text_search.stemmers import stemmer
 from exdbsql.extensions.text_search.tsquery import AND, OR, TsQuery, followed_by
 from exdbsql.extensions.text_search.tsvector import TsVector
+from exdbsql.schema.types.catalog_types import CHAR
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -154,10 +155,12 @@ def _functions() -> Iterator[Function]:
         yield _querying("ts_stat", args, TEXT, nested_queries.statistics, rows=_STATISTICS_COLUMNS)
     yield _quick("length", (VECTOR,), INTEGER, TsVector.count)
     yield _quick("strip", (VECTOR,), VECTOR, editing.strip)
-    yield _quick("setweight", (VECTOR, TEXT), VECTOR, editing.setweight)
-    yield _quick("setweight", (VECTOR, TEXT, _TEXTS), VECTOR, editing.setweight)
+    yield _quick("setweight", (VECTOR, CHAR), VECTOR, editing.setweight)
+    yield _quick("setweight", (VECTOR, CHAR, _TEXTS), VECTOR, editing.setweight)
     yield from (_quick("ts_delete", (VECTOR, t), VECTOR, editing.delete) for t in (TEXT, _TEXTS))
-    yield _quick("ts_filter", (VECTOR, _TEXTS), VECTOR, lambda v, labels: editing.with_weights(v, labels.flat()))
+    yield _quick(
+        "ts_filter", (VECTOR, array_of(CHAR)), VECTOR, lambda v, labels: editing.with_weights(v, labels.flat())
+    )
     yield _quick("tsvector_to_array", (VECTOR,), _TEXTS, lambda vector: Array(vector.lexemes()))
     yield _quick("array_to_tsvector", (_TEXTS,), VECTOR, editing.array_to_tsvector)
     columns = (("lexeme", TEXT), ("positions", array_of(SMALLINT)), ("weights", _TEXTS))

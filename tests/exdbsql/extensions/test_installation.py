@@ -144,3 +144,15 @@ def test_a_user_s_type_hides_a_built_in_one(tmp_path):
             assert failure(con, f"SELECT {expression} FROM t").sqlstate.startswith("42")
     with closing(exdbsql.connect(tmp_path)) as con:
         assert run(con, f"INSERT INTO t DEFAULT VALUES; {query}") == [("a", "2000-01-03", "pg_catalog.daterange", True)]
+
+
+def test_a_temporary_table_keeps_the_extension_of_any_database(database):
+    with closing(database.connect()) as first:
+        first.autocommit = True
+        run(first, "CREATE DATABASE d; CREATE EXTENSION hstore; CREATE TABLE kept (h hstore)")
+        with closing(database.connect(database="d")) as other:
+            other.autocommit = True
+            run(other, "CREATE EXTENSION hstore; CREATE TEMP TABLE t AS SELECT 1 AS a, ''::hstore AS h")
+            assert failure(other, "DROP EXTENSION hstore").sqlstate == "2BP01"
+            assert run(other, "DROP EXTENSION hstore CASCADE; TABLE t") == [(1,)]
+        assert run(first, "SELECT h FROM kept") == []
