@@ -11,6 +11,7 @@ import pytest
 
 import exdbsql
 from documents import DOCUMENTS, ROOT, Block, Session, blocks_of, check_output, commands_of, session
+from exdbsql.schema.base.statements import split_statements
 from loopback import ports_free
 
 DEFAULT_PORTS = [*range(5500, 5504), *range(5600, 5604)]
@@ -50,7 +51,8 @@ def follow(blocks: list[Block], name: str, folder: Path) -> None:
             elif block.language == "output":
                 check_output(block.text, printed, where)
             elif block.language == "sql":
-                database.cursor().execute(block.text)
+                for statement in split_statements(block.text):
+                    database.execute(statement.text)
         database.close()
 
 

@@ -148,9 +148,10 @@ def test_roles_grants_and_databases(tmp_path, monkeypatch):
 def test_a_reread_after_a_lock_wait_sees_the_commits_of_that_time(made):
     with connect(made) as con, closing(made.connect(0)) as holder, ThreadPoolExecutor(1) as pool:
         con.execute("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
+        eventually(lambda: len(holder.execute("TABLE t").fetchall()) == 2)  # Its reads are local.
         holder.execute("SET row_locks = wait")
         holder.execute("BEGIN")
-        holder.execute("UPDATE t SET name = 'held' WHERE id = 1")
+        assert holder.execute("UPDATE t SET name = 'held' WHERE id = 1").rowcount == 1
         sql = "UPDATE t SET name = name || (SELECT name FROM t WHERE id = 2) WHERE id = 1 RETURNING name"
         result = pool.submit(rows(con, sql))
         eventually(lambda: any(not one.granted for one in made.node(LAGGING).locks.listing()))
