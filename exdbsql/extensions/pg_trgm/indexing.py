@@ -4,11 +4,11 @@ The classes also take other string types, whose values they read with `str`.
 """
 
 import re
-from collections.abc import Callable
-from math import ceil
-from typing import Final
+from collections.abc import Callable, Hashable
+from math import ceil, floor
+from typing import Any, Final
 
-from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Search, Term, all_of
+from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Search, Term, all_of, any_of
 from exdbsql.engine.query.runtime.letter_case import lower_case
 from exdbsql.extensions.pg_trgm import STRICT_THRESHOLD, THRESHOLD, WORD_THRESHOLD
 from exdbsql.extensions.pg_trgm.trigrams import trigrams, windows
@@ -18,6 +18,10 @@ _ANY: Final = "\0"
 """Stands for unknown characters. No text contains it."""
 
 _ROUNDING: Final = 1e-6
+_LONGEST: Final = 32
+"""The number of a text's trigrams is a term if it does not exceed this."""
+_LENGTHS: Final = tuple(map(Term, range(_LONGEST + 1)))
+_LENGTH_STEPS: Final = 4
 _LIKE_SPECIAL: Final = re.compile(r"\\(.)|[%_\\]", re.DOTALL)
 _ASCII_WORD: Final = re.compile("[a-z0-9]+")
 _REGEX_ITEM: Final = re.compile(
@@ -28,26 +32,33 @@ _NOT_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _LONG_S, _DOTLESS_I = "\u017f", "\u0131"
 
 
-def _terms(value: object) -> set[str]:
-    """The trigrams, also with the ASCII letters that a regular expression equates with two others if it ignores case."""
+def _terms(value: object) -> set[Hashable]:
+    """The trigrams and their number. A regular expression that ignores case equates two more letters with s and i."""
     text = str(value)
+    terms: set[Any] = trigrams(text)
+    if len(terms) <= _LONGEST:
+        terms.add(len(terms))
     if _LONG_S in text or _DOTLESS_I in text:
-        return trigrams(text) | trigrams(text.replace(_LONG_S, "s").replace(_DOTLESS_I, "i"))
-    return trigrams(text)
+        terms |= trigrams(text.replace(_LONG_S, "s").replace(_DOTLESS_I, "i"))
+    return terms
 
 
 def _with_parts(outline: str) -> Search:
     """The texts that result from replacing each `_ANY`. A word next to one may continue, so it gets no spaces there."""
     outline, found = lower_case(outline), set()
     for word in (_ASCII_WORD if outline.isascii() else word_pattern()).finditer(outline):
-        before = "" if outline.endswith(_ANY, 0, word.start()) else "  "
-        after = "" if outline.startswith(_ANY, word.end()) else " "
+        start, end = word.span()
+        before = "" if outline[start - 1 : start] == _ANY else "  "
+        after = "" if outline[end : end + 1] == _ANY else " "
         found.update(windows(before + word[0] + after))
     return all_of(map(Term, found))
 
 
 def _like(pattern: object) -> Search:
-    return _with_parts(_LIKE_SPECIAL.sub(lambda special: special[1] or _ANY, str(pattern)))
+    text = str(pattern)
+    if "\\" in text:
+        return _with_parts(_LIKE_SPECIAL.sub(lambda special: special[1] or _ANY, text))
+    return _with_parts(text.replace("%", _ANY).replace("_", _ANY))
 
 
 def _outline(pattern: str) -> str:
@@ -66,10 +77,25 @@ def _regex(pattern: object) -> Search:
     return _with_parts(_NOT_ASCII.sub(_ANY, _outline(str(pattern))))
 
 
-def _similar(text: str, threshold: float) -> Search:
+def _word_similar(text: str, threshold: float) -> AtLeast:
     """No measure exceeds the share of the operand's trigrams that a text has."""
     terms = tuple(map(Term, trigrams(text)))
     return AtLeast(max(ceil(threshold * len(terms) * (1 - _ROUNDING)), int(threshold > 0)), terms)
+
+
+def _similar(text: str, threshold: float) -> Search:
+    """A longer text must share more trigrams.
+
+    Each step therefore demands one more hit, and grants it to the texts that are short enough to match without it.
+    """
+    search = _word_similar(text, threshold)
+    size, grants = len(search.parts), []
+    for shared in range(search.count, search.count + _LENGTH_STEPS) if threshold > 0 else ():
+        longest = shared / threshold * (1 + _ROUNDING) + shared - size
+        if shared >= size or longest > _LONGEST:
+            break
+        grants.append(any_of(_LENGTHS[search.count : floor(longest) + 1]))
+    return AtLeast(search.count + len(grants), (*search.parts, *grants))
 
 
 _THRESHOLDS: Final = {"%": THRESHOLD, "%>": WORD_THRESHOLD, "%>>": STRICT_THRESHOLD}
@@ -80,8 +106,8 @@ _SEARCHES: Final[dict[str, Callable[..., Search]]] = {
     "~": _regex,
     "~*": _regex,
     "%": _similar,
-    "%>": _similar,
-    "%>>": _similar,
+    "%>": _word_similar,
+    "%>>": _word_similar,
 }
 OPERATOR_CLASSES: Final = tuple(
     OperatorClass(

@@ -6,6 +6,10 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.engine.mvcc.postings import Postings
+from exdbsql.engine.mvcc.term_search import find
+from exdbsql.extensions.pg_trgm.indexing import OPERATOR_CLASSES
+from exdbsql.extensions.pg_trgm.similarity import similarity
 
 LETTERS = "aaabbsSik  .\nİıſKéÉΣσςßǅ%_\\"
 REGEX_ITEMS = ("a?", "b*", ".", "^", "$", "[ab]", "[^a]", r"\w", r"\.", r"\m", "(ab)?", "|", "(?#x)*", "a{0,2}", "b+?")
@@ -56,3 +60,26 @@ def test_index_and_scan_agree(kind, rounds):
                     assert found(con, "indexed", condition, operand) == expected, (condition, operand)
                     matches += bool(expected)
         assert matches > 4 * rounds
+
+
+def similar_keys(texts):
+    """A function that gives the positions of the texts which an index offers for ``%``."""
+    postings = Postings([(OPERATOR_CLASSES[0].terms, True)])
+    postings.add_many((text, key) for key, text in enumerate(texts))
+    search = OPERATOR_CLASSES[0].searches["%"]
+    return lambda operand, threshold: find(postings, [(0, search(operand, threshold))], len(texts))
+
+
+def test_a_text_of_any_length_is_found_at_exactly_its_similarity():
+    rng = random.Random(1)
+    texts = ["".join(rng.choices("abcdſ ", k=rng.randint(1, 45))) for _ in range(100)]
+    keys = similar_keys(texts)
+    for key, text in enumerate(texts):
+        for operand in (text[:3], text[: len(text) // 2], text + "x", rng.choice(texts)):
+            if threshold := similarity(text, operand):
+                assert key in keys(operand, threshold), (text, operand)
+
+
+def test_long_texts_that_share_few_trigrams_are_not_tested():
+    texts = ["abcd", *(f"abcd uvwxyz{number}" for number in range(1000, 1200))]
+    assert similar_keys(texts)("abcdefghi", 0.3) == [0]
