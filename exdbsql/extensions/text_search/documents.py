@@ -121,7 +121,10 @@ def to_tsquery(configuration: Configuration, text: str) -> TsQuery:
 @text_cache(256)
 def plainto_tsquery(configuration: Configuration, text: str) -> TsQuery:
     """The query for all words of a text."""
-    return without_stop_words(_joined(configuration, AND, Operand(text)))
+    nodes: list[Node] = []
+    for word in filter(None, lexemes(configuration, text)):
+        nodes += (Operand(word), AND) if nodes else (Operand(word),)
+    return TsQuery(nodes)
 
 
 @text_cache(256)

@@ -38,6 +38,9 @@ def _search(query: TsQuery) -> Search:
 def _search_rows(query: TsQuery) -> Search:
     """Like `_search`. Lexemes alone decide a query without weights, phrases and negations."""
     nodes = query.nodes
+    words = [Term(node[0]) for node in nodes if type(node) is Operand and node[0] and not (node[1] or node[2])]
+    if words and len(words) + nodes.count(AND) == len(nodes):
+        return AtLeast(len(words), tuple(words), True)
     is_exact = len(nodes) < 2 * _MAX_DEPTH and all(
         node.lexeme and not node.weights if isinstance(node, Operand) else node in (AND, OR) for node in nodes
     )

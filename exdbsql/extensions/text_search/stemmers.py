@@ -16,6 +16,8 @@ from typing import Any, Final
 
 _LIBRARY: Final = "snowballstemmer"
 _RELEASE: Final = "2.2.0"
+_ENGLISH_ENDINGS: Final = (*"eilsy", "ed", "ing", "er", "ator", "ic", "ant", "ent", "ism", "ion")
+"""Each suffix and exception of the English algorithm ends with one of these, unless it has an apostrophe."""
 _COMMENT: Final = re.compile(r"^#.*\n", re.MULTILINE)
 
 FINGERPRINTS: Final = {
@@ -60,4 +62,10 @@ def stemmer(language: str) -> Callable[[str], str]:
             name=_LIBRARY,
         )
     algorithm = getattr(import_module(f"{_LIBRARY}.{language}_stemmer"), f"{language.title()}Stemmer")
-    return lambda word: str(algorithm().stemWord(word))
+
+    def stem(word: str) -> str:
+        if language == "english" and word.islower() and "'" not in word and not word.endswith(_ENGLISH_ENDINGS):
+            return word  # The library needs a hundred times as long to find that no rule applies.
+        return str(algorithm().stemWord(word))
+
+    return stem

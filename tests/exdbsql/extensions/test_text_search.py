@@ -7,6 +7,7 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+from snowballstemmer.english_stemmer import EnglishStemmer
 
 import exdbsql
 from exdbsql.extensions.text_search import documents
@@ -71,6 +72,14 @@ def con():
 
 def test_the_installed_library_has_all_recorded_stemmers():
     assert {language: fingerprint(language) for language in FINGERPRINTS} == FINGERPRINTS
+
+
+def test_english_words_without_a_known_ending_are_their_own_stems():
+    rng, library = random.Random(1), EnglishStemmer()
+    tables = [table for name, table in vars(EnglishStemmer).items() if name.startswith("a_")]
+    for ending in [*(entry.s for table in tables for entry in table), *"abcdefghijklmnopqrstuvwxyzé"]:
+        for start in ("", "'", "y", "Yay", "generat", "".join(rng.choices("aeybnlts", k=6))):
+            assert stemmer("english")(start + ending) == library.stemWord(start + ending)
 
 
 def test_every_shipped_list_of_stop_words_is_used():
