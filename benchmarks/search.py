@@ -1,10 +1,13 @@
 """Measures selective searches in GIN and GiST indexes, and inserts under an exclusion constraint, beside PostgreSQL."""
 
 import argparse
+import re
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from functools import cache, partial
 from itertools import accumulate
 from pathlib import Path
 from random import Random
@@ -19,6 +22,7 @@ from pgbench import exdbsql_url, postgres_url
 LETTER_WEIGHTS = list(accumulate([82, 15, 28, 43, 127, 22, 20, 61, 70, 2, 8, 40, 24, 67, 75, 19, 1, 60, 63, 91, 28, 10, 24, 2, 20, 1]))  # fmt: skip
 """The frequencies of the letters in English."""
 ROWS_PER_WORD = 5
+BATCH_ROWS = 100_000
 ROOMS = 100
 EPOCH = datetime(2020, 1, 1, tzinfo=UTC)
 
@@ -63,8 +67,13 @@ class Workload:
     statements: dict[str, tuple[str, Callable[[Words, int], Sequence[object]]]]
 
 
+@cache
+def period_text(hour: int) -> str:
+    return "[{},{})".format(*period(hour))
+
+
 def booking(_: Words, row: int) -> str:
-    return "{}\t[{},{})".format(row % ROOMS, *period(row // ROOMS * 2))
+    return f"{row % ROOMS}\t{period_text(row // ROOMS * 2)}"
 
 
 def two_words(words: Words, row: int) -> list[str]:
@@ -148,14 +157,21 @@ WORKLOADS = {
 }
 
 
-def load(connection: psycopg.Connection, workload: Workload, words: Words) -> tuple[float, float]:
-    """Create and fill the table. Return the seconds that the index took, and its megabytes."""
+def copy_data(workload: Workload, words: Words) -> list[str]:
+    batches = (range(start, min(start + BATCH_ROWS, words.rows)) for start in range(0, words.rows, BATCH_ROWS))
+    return ["".join(f"{row}\t{workload.line(words, row)}\n" for row in rows) for rows in batches]
+
+
+def load(workload: Workload, data: list[str], connection: psycopg.Connection) -> tuple[float, float]:
+    """Create and fill the table. Return the seconds that the index took, and its megabytes.
+
+    The index is built after the load, and VACUUM follows. PostgreSQL's GIN index therefore has no pending list.
+    """
     connection.autocommit = True
     connection.execute(f"DROP TABLE IF EXISTS t; CREATE TABLE t (id integer PRIMARY KEY, {workload.table})".encode())
-    for start in range(0, words.rows, 100_000):
-        rows = range(start, min(start + 100_000, words.rows))
+    for batch in data:
         with connection.cursor().copy("COPY t FROM STDIN") as copy:
-            copy.write("".join(f"{row}\t{workload.line(words, row)}\n" for row in rows))
+            copy.write(batch)
     start_s = perf_counter()
     connection.execute(workload.index.encode())
     took_s = perf_counter() - start_s
@@ -163,6 +179,12 @@ def load(connection: psycopg.Connection, workload: Workload, words: Words) -> tu
     size = connection.execute("SELECT pg_relation_size('i')").fetchall()[0][0]
     connection.autocommit = False
     return took_s, size / 1e6
+
+
+def require_index(connection: psycopg.Connection, sql: str, parameters: Sequence[object]) -> None:
+    plan = "\n".join(line for (line,) in connection.execute(f"EXPLAIN {sql}".encode(), parameters))
+    if not re.search(r"Scan (on|using) i\b", plan):
+        raise SystemExit(f"{sql} does not use the index:\n{plan}")
 
 
 def timed(connection: psycopg.Connection, sql: str, parameters: Sequence[object]) -> tuple[float, object]:
@@ -184,8 +206,12 @@ def compare(rows: int, names: list[str], runs: int) -> Iterator[str]:
             connection.execute("CREATE EXTENSION pg_trgm; CREATE EXTENSION btree_gist")
             connection.commit()
         for workload in map(WORKLOADS.__getitem__, names):
-            (their_s, their_mb), (our_s, our_mb) = (load(connection, workload, words) for connection in connections)
+            with ThreadPoolExecutor() as pool:
+                loaded = pool.map(partial(load, workload, copy_data(workload, words)), connections)
+            (their_s, their_mb), (our_s, our_mb) = loaded
             for name, (sql, parameters) in workload.statements.items():
+                for connection in connections if sql.startswith("SELECT") else ():
+                    require_index(connection, sql, parameters(words, rows // 2))
                 times = []
                 for row in Random(2).sample(range(rows), min(runs, rows)):
                     (theirs, expected), (ours, found) = (timed(one, sql, parameters(words, row)) for one in connections)
@@ -205,7 +231,12 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=1000, help="runs of each statement on each server")
     parser.add_argument("--output", type=Path, help="Markdown file for the results")
     options = parser.parse_args()
-    method = f"`python benchmarks/search.py`: medians of {options.runs} interleaved runs, with psycopg's defaults."
+    method = (
+        f"`python benchmarks/search.py`: medians of {options.runs:,} interleaved runs, with psycopg's defaults.\n"
+        "A speed ratio above 1 means that exdbsql is faster. Both servers flush each commit to disk.\n"
+        "They load their tables and build their indexes at the same time.\n"
+        "An index size is `pg_relation_size`, which exdbsql [estimates](../docs/indexes.md#memory-and-speed)."
+    )
     report(
         "Searches", method, (compare(rows, options.workloads, options.runs) for rows in options.rows), options.output
     )

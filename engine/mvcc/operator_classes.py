@@ -19,21 +19,21 @@ class Span(NamedTuple):
     high: float
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Term:
     """The rows that have a term."""
 
     term: Hashable
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Prefix:
     """The rows that have a string term with this beginning."""
 
     prefix: str
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Overlap:
     """The rows that have a `Span` that starts at or before `high` and ends at or after `low`."""
 
@@ -41,7 +41,7 @@ class Overlap:
     high: float
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class AtLeast:
     """The rows that match `count` or more of the parts. A count of 0 matches every row.
 
@@ -54,6 +54,7 @@ class AtLeast:
 
 
 Search: TypeAlias = Term | Prefix | Overlap | AtLeast
+"""Searches may be shared, so no code changes one. They are not frozen, because that doubles the cost of making them."""
 
 
 def all_of(parts: Iterable[Search]) -> Search:

@@ -6,7 +6,7 @@ The result may have more rows than the search, unless it is a `Matches`. The lis
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from itertools import chain, repeat
+from itertools import repeat
 from operator import itemgetter, sub
 from sys import maxsize
 from typing import Any, Final, TypeAlias
@@ -25,7 +25,7 @@ _NO_ROWS: Final[_Node] = (0, 0, ())
 _ALL_ROWS: Final[_Node] = (maxsize, 0, ())
 _size: Final = itemgetter(0)
 
-_BISECTION_COST: Final = 16
+_BISECTION_COST: Final = 24
 """One bisection costs about as much as reading this many numbers of a list."""
 _FEW_ROWS: Final = 2
 _FRUITLESS_LISTS: Final = 2
@@ -62,7 +62,12 @@ def _resolved(part: TermLists, search: Search) -> _Node:
     if isinstance(search, Term):
         return _leaf(get(search.term))
     if isinstance(search, AtLeast):
-        nodes = [_leaf(get(one.term)) if type(one) is Term else _resolved(part, one) for one in search.parts]
+        nodes = []
+        for one in search.parts:
+            if type(one) is not Term:
+                nodes.append(_resolved(part, one))
+            elif (found := get(one.term)) is not None:  # like `_leaf`, without a call for each term
+                nodes.append((1, 0, (found,)) if type(found) is int else (len(found), 0, found))
         return _combined(search.count, nodes)
     terms = part.with_prefix(search.prefix) if isinstance(search, Prefix) else part.overlapping(search.low, search.high)
     return _combined(1, list(map(_leaf, map(get, terms))))
@@ -75,10 +80,12 @@ def _combined(count: int, nodes: list[_Node]) -> _Node:
         count -= 1
     if count <= 0:
         return _ALL_ROWS
-    del nodes[: bisect_right(nodes, 0, key=_size)]
-    if len(nodes) < count:
-        return _NO_ROWS
-    return nodes[0] if len(nodes) == 1 else (sum(map(_size, nodes[: len(nodes) - count + 1])), count, nodes)
+    if nodes and not nodes[0][0]:
+        del nodes[: bisect_right(nodes, 0, key=_size)]
+    spare = len(nodes) - count
+    if spare:
+        return _NO_ROWS if spare < 0 else (sum(map(_size, nodes[: spare + 1])), count, nodes)
+    return nodes[0] if count == 1 else (nodes[0][0], count, nodes)
 
 
 def _numbers(node: _Node, is_exact: bool) -> Iterable[int]:
@@ -89,10 +96,15 @@ def _numbers(node: _Node, is_exact: bool) -> Iterable[int]:
         return numbers
     if count == len(parts):
         return _in_all(set(_numbers(parts[0], is_exact)), parts[1:], is_exact)
-    seeds = [_numbers(part, is_exact) for part in parts[: len(parts) - count + 1]]
-    if count == 1:
-        return set().union(*seeds)
-    return _in_enough(Counter(chain.from_iterable(seeds)), parts[len(seeds) :], count, is_exact)
+    seeds, repeated = len(parts) - count + 1, []
+    found: set[int] = set()
+    for part in parts[:seeds]:
+        numbers = _numbers(part, is_exact) if part[1] else part[2]
+        if count > 1:
+            numbers = list(numbers)  # both passes must read the same numbers
+            repeated += found.intersection(numbers)
+        found.update(numbers)
+    return found if count == 1 else _in_enough(found, Counter(repeated), parts[seeds:], count - 1, is_exact)
 
 
 def _in_all(found: set[int], parts: Sequence[_Node], is_exact: bool) -> set[int]:
@@ -106,23 +118,28 @@ def _in_all(found: set[int], parts: Sequence[_Node], is_exact: bool) -> set[int]
     return found
 
 
-def _in_enough(hits: Counter[int], parts: Sequence[_Node], count: int, is_exact: bool) -> set[int]:
-    """Return the rows of `hits` that reach `count` with their hits in `parts`."""
-    found = set(hits)
+def _in_enough(found: set[int], hits: Counter[int], parts: Sequence[_Node], count: int, is_exact: bool) -> set[int]:
+    """Return those of the rows whose `hits` and hits in `parts` reach `count`. Most rows never get a hit."""
     for needed, part in enumerate(parts, count - len(parts) + 1):
         hits.update(_within(found, part, is_exact))
         if needed > 0:
-            found = {number for number in found if hits[number] >= needed}
+            rows = found if len(found) < len(hits) else hits
+            if not (found := {number for number in rows if hits[number] >= needed}):
+                break
     return found
 
 
 def _within(found: set[int], node: _Node, is_exact: bool) -> set[int]:
     """Return those of the rows that may match."""
     size, count, parts = node
+    if count and not is_exact and len(found) <= _FEW_ROWS * len(parts):  # Testing the predicate is cheaper.
+        return found
     if size < len(found) * _BISECTION_COST * (len(parts) if count else 1):
-        return found.intersection(_numbers(node, is_exact))
+        return found.intersection(_numbers(node, is_exact) if count else parts)
     if count == 0:  # One call, because a commit may shift the list between a bisection and the subscript.
         return found.intersection(map(parts.__getitem__, map(sub, map(bisect_right, repeat(parts), found), repeat(1))))
     if count == len(parts):
         return _in_all(found, parts, is_exact)
-    return _in_enough(Counter(dict.fromkeys(found, 0)), parts, count, is_exact)
+    if count == 1:
+        return set().union(*[_within(found, part, is_exact) for part in parts])
+    return _in_enough(found, Counter(), parts, count, is_exact)
