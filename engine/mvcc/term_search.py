@@ -96,8 +96,9 @@ def _numbers(node: _Node, is_exact: bool) -> Iterable[int]:
         return numbers
     if count == len(parts):
         return _in_all(set(_numbers(parts[0], is_exact)), parts[1:], is_exact)
-    seeds, repeated = len(parts) - count + 1, []
+    seeds = len(parts) - count + 1
     found: set[int] = set()
+    repeated: list[int] = []
     for part in parts[:seeds]:
         numbers = _numbers(part, is_exact) if part[1] else part[2]
         if count > 1:
