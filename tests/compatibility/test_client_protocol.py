@@ -65,7 +65,7 @@ INSERT INTO t VALUES ('Ann', 'a=>1', '[1,2]', 'a:1', '[1,3)', '01', '10:00+02', 
 SEARCH = """
 import sys, exdbsql
 with exdbsql.connect(sys.argv[1]) as con:
-    dictionary = con._session.dictionary
+    dictionary = con._session.dictionary()
     print(*dictionary.tables["t"].column_names, len(dictionary.indexes))
     print(*con.execute("SELECT * FROM t WHERE c = ? AND w @@ ?", ["ann", "a"]).fetchone(), sep="|")
 """
