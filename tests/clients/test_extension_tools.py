@@ -17,6 +17,7 @@ SCRIPT = """
 CREATE SCHEMA ext;
 CREATE EXTENSION citext; CREATE EXTENSION hstore SCHEMA ext; CREATE EXTENSION "uuid-ossp" SCHEMA ext;
 CREATE EXTENSION pg_trgm; CREATE EXTENSION btree_gin; CREATE EXTENSION btree_gist; CREATE EXTENSION pgcrypto;
+CREATE EXTENSION unaccent;
 SELECT format('COMMENT ON EXTENSION %I IS ''x''', extname) FROM pg_extension WHERE extname <> 'plpgsql' \\gexec
 CREATE DOMAIN email AS citext CHECK (VALUE IS NOT NULL);
 CREATE TABLE t (
@@ -54,6 +55,13 @@ def ours(ports):
 def test_the_dumps_are_equal(run, ours, theirs):
     assert dumped(run, ours, "--clean") == dumped(run, theirs, "--clean")
     assert run(*PSQL, ours, "-c", "\\dx", "-c", "\\d t") == run(*PSQL, theirs, "-c", "\\dx", "-c", "\\d t")
+
+
+def test_psql_lists_members_that_postgresql_has_too(run, ours, theirs):
+    commands = ("--tuples-only", "--no-align", "-c", "\\dx+ hstore", "-c", "\\dx+ unaccent", "-c", "\\dFd public.*")
+    listed, expected = (set(run(*PSQL, one, *commands).splitlines()) for one in (ours, theirs))
+    assert {"type ext.hstore", "function unaccent(text)", "text search dictionary unaccent"} <= listed
+    assert {one for one in listed - expected if not one.startswith(("operator <", "operator >"))} == {"type ext.hstore[]"}
 
 
 def test_an_archive_of_postgresql_restores_over_itself(run, ours, theirs, tmp_path):

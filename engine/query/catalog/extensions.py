@@ -19,10 +19,19 @@ def members(source: CatalogSource, folder: Manifest) -> Iterator[tuple[str, int]
     for oid, one in entries.signatures.items():
         yield "pg_operator" if one.kind is RoutineKind.OPERATOR else "pg_proc", oid
     yield from (("pg_cast", oid) for oid, _ in entries.numbered_casts)
+    for oid, _, owner in search_dictionaries(source):
+        yield from [("pg_ts_dict", oid), ("pg_ts_template", oid)] * (owner is folder)
     for listed in index_methods.listed_classes(source):
         if listed.folder is folder:
             yield from ((catalog, listed.oid) for catalog in ("pg_opclass", "pg_opfamily"))
             yield from [("pg_am", oids.method_oid(listed.method))] * (listed.method not in oids.METHODS)
+
+
+def search_dictionaries(source: CatalogSource) -> Iterator[tuple[int, str, Manifest]]:
+    """The OID, name and extension of each text search dictionary of an extension. Its template has the same ones."""
+    for extension in source.extensions:
+        if (one := extension.manifest.load("dictionary", "DICTIONARY")) is not None:
+            yield one.oid, one.name, extension.manifest
 
 
 def _installed(source: CatalogSource) -> Rows:

@@ -16,6 +16,7 @@ from exdbsql.engine.query.catalog import (
     types,
 )
 from exdbsql.engine.query.catalog.exclusions import exclusion_definition, exclusions
+from exdbsql.engine.query.catalog.object_descriptions import descriptions_in
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
@@ -241,6 +242,17 @@ class Lookups:
         """The query of a view, on one line."""
         name = self._relation(view)
         return self._source.query_sql(name) if name in self._source.queries else None
+
+    def pg_describe_object(self, catalog: int, oid: int, part: int) -> str | None:
+        """The kind and name of an object. Only the kinds that an extension has are supported, and they have no parts."""
+        name = self.name("regclass", catalog)
+        if name == "pg_proc":
+            return self._of_routine(oid, lambda one: f"function {self._procedures.signature(one)}")
+        if name == "pg_type":
+            return f"type {self._type_names[oid]}" if oid in self._type_names else None
+        if name not in self._shown:
+            self._shown[name] = descriptions_in(self._source, name, partial(self.name, "regtype"))
+        return self._shown[name].get(oid)
 
     def obj_description(self, oid: int, catalog: str | None = None) -> str | None:
         """The comment on an object."""

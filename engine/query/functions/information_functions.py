@@ -23,6 +23,7 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "pg_get_indexdef": (((OID,), (OID, INTEGER, BOOLEAN)), TEXT),
     "pg_get_constraintdef": (((OID,), (OID, BOOLEAN)), TEXT),
     "pg_get_viewdef": ((*_RELATION, (TEXT, BOOLEAN), (OID, BOOLEAN), (OID, INTEGER)), TEXT),
+    "pg_describe_object": (((OID, OID, INTEGER),), TEXT),
     "pg_get_triggerdef": (((OID,), (OID, BOOLEAN)), TEXT),
     "pg_get_functiondef": (((OID,),), TEXT),
     **{f"pg_get_function_{of}": (((OID,),), TEXT) for of in ("arguments", "identity_arguments", "result", "sqlbody")},

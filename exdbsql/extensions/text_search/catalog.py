@@ -2,7 +2,8 @@
 
 from typing import Final
 
-from exdbsql.engine.query.catalog.oids import NAMESPACES, OWNER
+from exdbsql.engine.query.catalog.extensions import search_dictionaries
+from exdbsql.engine.query.catalog.oids import NAMESPACES, OWNER, namespace_oid
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.extensions.text_search.configurations import CONFIGURATIONS, DICTIONARIES, stop_words
 from exdbsql.extensions.text_search.inspection import PARSER_OID
@@ -18,6 +19,15 @@ def _dictionaries(source: CatalogSource) -> Rows:
         if one.language and stop_words(one.language):
             options = f"{options}, stopwords = '{one.language}'"
         yield one.oid, one.name, _SCHEMA, OWNER, _SNOWBALL if one.language else _SIMPLE, options
+    for oid, name, folder in search_dictionaries(source):
+        yield oid, name, namespace_oid(source.folders[folder]), OWNER, oid, f"rules = '{name}'"
+
+
+def _templates(source: CatalogSource) -> Rows:
+    for oid, name in ((_SIMPLE, "simple"), (_SNOWBALL, "snowball")):
+        yield oid, name, _SCHEMA, f"d{name}_init", f"d{name}_lexize"
+    for oid, name, folder in search_dictionaries(source):
+        yield oid, name, namespace_oid(source.folders[folder]), f"{name}_init", f"{name}_lexize"
 
 
 def _mappings(source: CatalogSource) -> Rows:
@@ -49,11 +59,5 @@ RELATIONS: Final = {
             )
         ],
     ),
-    "pg_ts_template": SystemView(
-        "oid:o tmplname:n tmplnamespace:o tmplinit:p tmpllexize:p",
-        lambda source: [
-            (oid, name, _SCHEMA, f"d{name}_init", f"d{name}_lexize")
-            for oid, name in ((_SIMPLE, "simple"), (_SNOWBALL, "snowball"))
-        ],
-    ),
+    "pg_ts_template": SystemView("oid:o tmplname:n tmplnamespace:o tmplinit:p tmpllexize:p", _templates),
 }

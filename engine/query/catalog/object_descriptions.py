@@ -1,0 +1,40 @@
+"""Implements ``pg_describe_object`` for the kinds of objects that an extension has."""
+
+from collections.abc import Callable, Mapping
+
+from exdbsql.engine.query.catalog import index_methods, oids
+from exdbsql.engine.query.catalog.extensions import search_dictionaries
+from exdbsql.engine.query.catalog.source import CatalogSource
+from exdbsql.engine.query.functions.registry import RoutineKind
+from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.type_names import parse_type
+
+
+def descriptions_in(source: CatalogSource, catalog: str, type_name: Callable[[int], str]) -> Mapping[int, str]:
+    """The description of each object of a catalog other than pg_type and pg_proc. Raises NotSupportedError."""
+
+    def shown(name: str) -> str:
+        return type_name(TYPES.by_name[name].oid if name in TYPES.by_name else oids.type_oid(parse_type(name)))
+
+    match catalog:
+        case "pg_operator":
+            return {
+                oid: f"operator {one.name}({','.join(['NONE', *map(shown, one.args)][-2:])})"
+                for _, entries in source.entries
+                for oid, one in entries.signatures.items()
+                if one.kind is RoutineKind.OPERATOR
+            }
+        case "pg_cast":
+            casts = (pair for _, entries in source.entries for pair in entries.numbered_casts)
+            return {oid: f"cast from {shown(one.source.name)} to {shown(one.target.name)}" for oid, one in casts}
+        case "pg_opclass" | "pg_opfamily":
+            kind, classes = "class" if catalog == "pg_opclass" else "family", index_methods.listed_classes(source)
+            return {one.oid: f"operator {kind} {one.name} for access method {one.method}" for one in classes}
+        case "pg_am":
+            methods = {*oids.METHODS, *(one.method for one in index_methods.listed_classes(source))}
+            return {oids.method_oid(name): f"access method {name}" for name in methods}
+        case "pg_ts_dict" | "pg_ts_template":
+            kind = "dictionary" if catalog == "pg_ts_dict" else "template"
+            return {oid: f"text search {kind} {name}" for oid, name, _ in search_dictionaries(source)}
+    raise NotSupportedError(f"pg_describe_object is not supported for the objects of {catalog}")
