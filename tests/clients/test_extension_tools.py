@@ -61,7 +61,9 @@ def test_psql_lists_members_that_postgresql_has_too(run, ours, theirs):
     commands = ("--tuples-only", "--no-align", "-c", "\\dx+ hstore", "-c", "\\dx+ unaccent", "-c", "\\dFd public.*")
     listed, expected = (set(run(*PSQL, one, *commands).splitlines()) for one in (ours, theirs))
     assert {"type ext.hstore", "function unaccent(text)", "text search dictionary unaccent"} <= listed
-    assert {one for one in listed - expected if not one.startswith(("operator <", "operator >"))} == {"type ext.hstore[]"}
+    assert {
+        one for one in listed - expected if not one.startswith(("operator ext.<(", "operator ext.<=", "operator ext.>"))
+    } == {"type ext.hstore[]"}
 
 
 def test_an_archive_of_postgresql_restores_over_itself(run, ours, theirs, tmp_path):

@@ -6,6 +6,7 @@ from exdbsql.engine.query.catalog import index_methods, oids
 from exdbsql.engine.query.catalog.extensions import search_dictionaries
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.functions.registry import RoutineKind
+from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import parse_type
@@ -17,11 +18,14 @@ def descriptions_in(source: CatalogSource, catalog: str, type_name: Callable[[in
     def shown(name: str) -> str:
         return type_name(TYPES.by_name[name].oid if name in TYPES.by_name else oids.type_oid(parse_type(name)))
 
+    def qualified(schema: str, name: str) -> str:
+        return name if schema == "pg_catalog" or schema in source.names.searched else f"{quote_name(schema)}.{name}"
+
     match catalog:
         case "pg_operator":
             return {
-                oid: f"operator {one.name}({','.join(['NONE', *map(shown, one.args)][-2:])})"
-                for _, entries in source.entries
+                oid: f"operator {qualified(schema, one.name)}({','.join(['NONE', *map(shown, one.args)][-2:])})"
+                for schema, entries in source.entries
                 for oid, one in entries.signatures.items()
                 if one.kind is RoutineKind.OPERATOR
             }
@@ -30,11 +34,13 @@ def descriptions_in(source: CatalogSource, catalog: str, type_name: Callable[[in
             return {oid: f"cast from {shown(one.source.name)} to {shown(one.target.name)}" for oid, one in casts}
         case "pg_opclass" | "pg_opfamily":
             kind, classes = "class" if catalog == "pg_opclass" else "family", index_methods.listed_classes(source)
-            return {one.oid: f"operator {kind} {one.name} for access method {one.method}" for one in classes}
+            named = ((one, qualified(source.folders[one.folder], one.name)) for one in classes)
+            return {one.oid: f"operator {kind} {name} for access method {one.method}" for one, name in named}
         case "pg_am":
             methods = {*oids.METHODS, *(one.method for one in index_methods.listed_classes(source))}
             return {oids.method_oid(name): f"access method {name}" for name in methods}
         case "pg_ts_dict" | "pg_ts_template":
             kind = "dictionary" if catalog == "pg_ts_dict" else "template"
-            return {oid: f"text search {kind} {name}" for oid, name, _ in search_dictionaries(source)}
+            found = search_dictionaries(source)
+            return {oid: f"text search {kind} {qualified(source.folders[of], name)}" for oid, name, of in found}
     raise NotSupportedError(f"pg_describe_object is not supported for the objects of {catalog}")
