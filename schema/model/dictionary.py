@@ -52,8 +52,10 @@ from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.model.wire import (
     index_from_wire,
     index_to_wire,
+    is_text_for_released_clients,
     sequence_from_wire,
     sequence_to_wire,
+    table_for_released_clients,
     table_from_wire,
     table_to_wire,
     type_from_wire,
@@ -366,7 +368,14 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     indexes = [index for _, index in sorted(dictionary.indexes.items())]
     # Nor can they read the method of an index or an EXCLUDE constraint.
     simple = [replace(index.as_btree(), exclusion=None) for index in indexes] if for_client else indexes
+    # Nor can they read the types that they get as text.
+    types = [made for _, made in sorted(dictionary.types.items())]
+    tables = [table for _, table in sorted(dictionary.tables.updated(unenforced).items())]
+    known = [made for made in types if not (for_client and is_text_for_released_clients(made))]
+    shown = list(map(table_for_released_clients, tables)) if for_client else tables
     return {
+        **({"declared_types": list(map(type_to_wire, types))} if known != types else {}),
+        **({"declared_tables": list(map(table_to_wire, tables))} if shown != tables else {}),
         **({"declared_indexes": list(map(index_to_wire, indexes))} if simple != indexes else {}),
         **({"unenforced": sorted(unenforced)} if unenforced else {}),
         **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
@@ -377,8 +386,8 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
         **({"access": access_to_wire(dictionary.access)} if has_access else {}),
         "version": dictionary.version,
         "next_table_id": dictionary.next_table_id,
-        "types": [type_to_wire(made) for _, made in sorted(dictionary.types.items())],
-        "tables": [table_to_wire(table) for _, table in sorted(dictionary.tables.updated(unenforced).items())],
+        "types": list(map(type_to_wire, known)),
+        "tables": list(map(table_to_wire, shown)),
         "indexes": list(map(index_to_wire, simple)),
         "sequences": [sequence_to_wire(made) for _, made in sorted(dictionary.sequences.items())],
         "views": [view_to_wire(view) for _, view in sorted(dictionary.views.items())],
@@ -389,8 +398,8 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
 def dictionary_from_wire(packed: Any) -> Dictionary:
     """The dictionary that `dictionary_to_wire` gave; ProtocolError where `packed` is none."""
     try:
-        types = {one.name: one for one in map(type_from_wire, packed["types"])}
-        tables = [table_from_wire(table, types) for table in packed["tables"]]
+        types = {one.name: one for one in map(type_from_wire, packed.get("declared_types", packed["types"]))}
+        tables = [table_from_wire(table, types) for table in packed.get("declared_tables", packed["tables"])]
         unenforced = set(packed.get("unenforced", ()))
         tables = [replace(one, enforces_references=False) if one.name in unenforced else one for one in tables]
         indexes = [index_from_wire(index) for index in packed.get("declared_indexes", packed["indexes"])]

@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.model.table import (
     Check,
     Column,
@@ -25,7 +27,7 @@ from exdbsql.schema.model.table import (
 )
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
-from exdbsql.schema.types.sql_types import SqlType, enum_type
+from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of, enum_type
 from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql
 
 
@@ -55,6 +57,24 @@ def type_to_wire(enum: SqlType) -> list[Any]:
     if isinstance(enum, Domain):
         return [enum.name, stored_type_sql(enum.base), enum.not_null, enum.default, list(map(list, enum.checks))]
     return [enum.name, list(enum.labels or ())]
+
+
+def is_text_for_released_clients(t: SqlType) -> bool:
+    """Whether released clients lack a type, so that they get its values as text."""
+    base = base_and_domain(t)[0]
+    inner = base.element or base
+    return inner.is_composite or (not inner.is_enum and bool(listing("types", inner.name)))
+
+
+def table_for_released_clients(table: Table) -> Table:
+    """The table with the column types that released clients see."""
+    columns = tuple(
+        replace(one, type=array_of(TEXT) if one.type.is_array else TEXT, domain=None)
+        if is_text_for_released_clients(one.type)
+        else one
+        for one in table.columns
+    )
+    return replace(table, columns=columns)
 
 
 def _has_structure(t: SqlType) -> bool:

@@ -54,6 +54,7 @@ def test_clients_of_both_versions(tmp_path):
 
 SEARCHABLE = """
 CREATE EXTENSION citext; CREATE EXTENSION hstore; CREATE EXTENSION vector; CREATE EXTENSION pg_trgm;
+CREATE DOMAIN mail AS citext; CREATE TYPE pair AS (a int, h hstore); CREATE TABLE u (m mail, p pair);
 CREATE TABLE t (
     c citext PRIMARY KEY, h hstore, v vector(2), w tsvector, r int4range, b bit(2), z timetz, a citext[], s text,
     EXCLUDE USING gist (r WITH &&)
@@ -79,5 +80,5 @@ def test_a_released_client_reads_the_types_of_extensions(tmp_path, commit):
             connection.execute(statement)
         assert released.run(SEARCH, f"exdb://{cluster.address(0)}/", commit=commit).splitlines() == [
             "c h v w r b z a s 4",
-            """Ann|"a"=>"1"|[1,2]|'a':1|[1,3)|01|10:00:00+02|['Bo']|s""",
+            """Ann|"a"=>"1"|[1,2]|'a':1|[1,3)|01|10:00:00+02|Array(['Bo'])|s""",
         ]

@@ -50,6 +50,7 @@ def test_errors_name_the_extension(con):
 def test_a_schema_survives_its_script_and_its_wire_form(con):
     dictionary = load_schema(SCHEMA)
     assert dictionary_from_wire(dictionary_to_wire(dictionary)) == dictionary
+    assert dictionary_from_wire(dictionary_to_wire(dictionary, for_client=True)) == dictionary
     assert canonical(dictionary).difference(dictionary) == []
     assert "extension citext" in load_schema("CREATE EXTENSION citext").difference(load_schema(""))[0]
     for statement in DumpScript(dictionary, "").before_rows():
