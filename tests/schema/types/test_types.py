@@ -194,7 +194,8 @@ def test_a_guard_holds_only_where_nothing_is_to_be_converted(sql_type: SqlType, 
 
 def test_exact_and_guard_come_together() -> None:
     for sql_type in ALL_TYPES:
-        assert (sql_type.exact is None) == (sql_type.guard("v") is None) or sql_type.name == "character"
+        has_only_guard = sql_type.name == "character" or sql_type.is_array
+        assert (sql_type.exact is None) == (sql_type.guard("v") is None) or has_only_guard
 
 
 def test_type_of_a_python_value() -> None:
