@@ -68,7 +68,7 @@ class Hstore(TypedValue):
             (size,), at = _LENGTH.unpack_from(data, at), at + 4
             texts.append(None if size < 0 else data[at : at + size].decode(encoding))
             at += max(size, 0)
-        if count < 0 or at != len(data) or any("\0" in text for text in texts if text):
+        if count < 0 or at != len(data):
             raise ValueError("invalid hstore")
         return cls.of(zip(map(required_key, texts[::2]), texts[1::2], strict=True))
 

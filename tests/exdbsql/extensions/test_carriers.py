@@ -179,3 +179,8 @@ def test_the_elements_of_a_vector_are_rounded_once():
         value = SqlType(name).parse(text.format(*texts))
         assert value.numbers == (7.038530691851209e-26, 1 + 2**-23)
         assert str(value) == text.format(texts[0], "1.0000001")
+
+
+@pytest.mark.parametrize(("name", "text"), [("citext", "a\0b"), ("hstore", '"a\0b"=>"\0"')])
+def test_a_value_with_a_zero_byte_can_be_read_from_the_log(name, text):
+    assert str(codec.unpack(codec.pack(SqlType(name).parse(text)))) == text
