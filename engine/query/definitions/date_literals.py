@@ -181,6 +181,8 @@ def _may_be_date(value: str) -> bool:
         for kind in (TIMESTAMPTZ, TIME):
             with suppress(DataError):
                 date_style.DateStyle("ISO", order, spellings, date_style.current.get().zone).run(kind.parse, value)
+                if kind is TIME and date_style.current.get().zone is not None:  # It may be a time with time zone.
+                    return True
     return bool(spellings)
 
 

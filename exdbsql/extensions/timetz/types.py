@@ -98,14 +98,18 @@ def _of_clock(value: time | datetime) -> TimeTz:
 
 
 def _read(text: str) -> TimeTz:
+    style = date_style.current.get()
     try:
-        return _local(*read_zoned_time(text, date_style.current.get().order or "MDY"))
+        value = _local(*read_zoned_time(text, style.order or "MDY"))
     except BadSpelling:
         message = f'invalid input syntax for type {NAME}: "{shortened(text)}"'
         raise DataError(message, sqlstate=sqlstate.INVALID_DATETIME_FORMAT) from None
     except (ValueError, OverflowError):
         message = f'date/time field value out of range: "{shortened(text)}"'
         raise DataError(message, sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW) from None
+    if style.spellings is not None:  # A definition keeps the offset that its author's zone gave.
+        style.spellings[text] = str(value)
+    return value
 
 
 def _conversions(t: Modifiers) -> Conversions:

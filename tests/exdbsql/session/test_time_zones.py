@@ -100,3 +100,12 @@ def test_a_cached_plan_reads_current_settings(con):
     for name in "ab":
         con.execute(f"SET application_name = {name}")
         assert con.execute("SELECT setting FROM pg_settings WHERE name = 'application_name'").fetchall() == [(name,)]
+
+
+def test_a_definition_keeps_the_offset_of_its_time_with_time_zone(con):
+    con.execute("SET TIME ZONE 'Asia/Tokyo'")
+    con.execute("CREATE TABLE shift (z timetz DEFAULT '10:00', t time DEFAULT '10:00', s text DEFAULT '10:00')")
+    con.execute("CREATE VIEW shifts AS SELECT '10:00'::timetz::text AS own, z::text, t::text, s FROM shift")
+    con.execute("SET TIME ZONE 'UTC'")
+    con.execute("INSERT INTO shift DEFAULT VALUES")
+    assert con.execute("TABLE shifts").fetchall() == [("10:00:00+09", "10:00:00+09", "10:00:00", "10:00")]
