@@ -64,7 +64,9 @@ def _coerce(value: Any) -> Citext | None:
 
 
 _CONVERSIONS: Final = Conversions(None, None, _coerce, _coerce, str)
-_BINARY: Final = BinaryForm(lambda value: value.text.encode(), lambda data: _coerce(data.decode()))
+_BINARY: Final = BinaryForm(
+    lambda value: value.text.encode(errors="surrogatepass"), lambda data: _coerce(data.decode(errors="surrogatepass"))
+)
 TYPES: Final = (
     TypeDefinition(
         "citext", "citext", 15000, 15001, -1, "Six", lambda _: _CONVERSIONS, ("citext",), binary=_BINARY,

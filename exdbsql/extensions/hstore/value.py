@@ -60,23 +60,23 @@ class Hstore(TypedValue):
         return cls.of(pairs)
 
     @classmethod
-    def from_bytes(cls, data: bytes, encoding: str = "utf-8") -> "Hstore":
+    def from_bytes(cls, data: bytes, encoding: str | None = None) -> "Hstore":
         """Read the binary format. Raises ValueError, struct.error or DataError."""
         (count,), at = _LENGTH.unpack_from(data), 4
         texts: list[str | None] = []
         for _ in range(2 * count):
             (size,), at = _LENGTH.unpack_from(data, at), at + 4
-            texts.append(None if size < 0 else data[at : at + size].decode(encoding))
+            texts.append(None if size < 0 else data[at : at + size].decode(*_codec(encoding)))
             at += max(size, 0)
         if count < 0 or at != len(data):
             raise ValueError("invalid hstore")
         return cls.of(zip(map(required_key, texts[::2]), texts[1::2], strict=True))
 
-    def to_bytes(self, encoding: str = "utf-8") -> bytes:
+    def to_bytes(self, encoding: str | None = None) -> bytes:
         """The binary format."""
         parts = [_LENGTH.pack(len(self.pairs))]
         for text in self.flat():
-            data = (text or "").encode(encoding)
+            data = (text or "").encode(*_codec(encoding))
             parts += _LENGTH.pack(-1 if text is None else len(data)), data
         return b"".join(parts)
 
@@ -102,7 +102,7 @@ class Hstore(TypedValue):
     def _order(self) -> tuple[Any, ...]:
         """PostgreSQL compares the bytes of all texts, then their number, and then where each ends."""
         texts = self.flat()
-        parts = [(text or "").encode() for text in texts]
+        parts = [(text or "").encode(*_codec(None)) for text in texts]
         ends = zip(accumulate(map(len, parts)), texts, strict=True)
         return b"".join(parts), len(parts), [(end, text is None) for end, text in ends]
 
@@ -136,3 +136,8 @@ def _unquoted(word: str) -> str:
 
 def _quoted(text: str | None) -> str:
     return "NULL" if text is None else '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+def _codec(encoding: str | None) -> tuple[str, str]:
+    """A client's encoding is strict. The stored form keeps lone surrogates, as that of text does."""
+    return ("utf-8", "surrogatepass") if encoding is None else (encoding, "strict")

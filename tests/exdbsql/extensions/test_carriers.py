@@ -181,6 +181,6 @@ def test_the_elements_of_a_vector_are_rounded_once():
         assert str(value) == text.format(texts[0], "1.0000001")
 
 
-@pytest.mark.parametrize(("name", "text"), [("citext", "a\0b"), ("hstore", '"a\0b"=>"\0"')])
-def test_a_value_with_a_zero_byte_can_be_read_from_the_log(name, text):
+@pytest.mark.parametrize(("name", "text"), [("citext", "a\0\ud800"), ("hstore", '"a\0b"=>"\ud800"')], ids=ascii)
+def test_a_value_with_a_zero_byte_or_a_surrogate_can_be_read_from_the_log(name, text):
     assert str(codec.unpack(codec.pack(SqlType(name).parse(text)))) == text
