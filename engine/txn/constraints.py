@@ -189,6 +189,14 @@ def check_statement(overlay: Overlay, keys: list[Key], snapshot: int, deferred: 
             check_index(overlay, index, keys, snapshot)
 
 
+def evaluate_indexes(written: Mapping[Overlay, Iterable[Key]]) -> None:
+    """Raise the error of an index expression that fails for one of these rows."""
+    for overlay, keys in written.items():
+        for row in filter(None, map(overlay.writes.get, keys)):
+            for index in overlay.store.checked_indexes:
+                index.verify(row)
+
+
 def check_index(overlay: Overlay, index: Index, keys: list[Key], snapshot: int) -> None:
     """As `check_statement`, for one index."""
     store = overlay.store

@@ -353,7 +353,11 @@ class Transaction(Reads):
                 self.place_moved_rows()
             links = self._database.links if self.catalog is None and self.temporary is None else self.links
             if links:
-                settle_statement(self, links, self._undo, self._statement_start)
+                try:
+                    settle_statement(self, links, self._undo, self._statement_start)
+                except IntegrityError:  # The error of an index expression comes first, as in a short form.
+                    constraints.evaluate_indexes(self._statement_keys())
+                    raise
             if self.placed_moves:
                 self.placed_moves = ()
             if any(overlay.store.checked_indexes for overlay, _, _ in self._undo[self._statement_start :]):

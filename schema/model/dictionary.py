@@ -424,7 +424,7 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
             databases=PersistentMap((name, dict(of)) for name, of in dict(packed.get("databases", {"": {}})).items()),
         )
         return _with_references(made, packed["references"]) if "references" in packed else made
-    except (KeyError, IndexError, TypeError, ValueError, ProgrammingError) as problem:
+    except (AttributeError, LookupError, TypeError, ValueError, ProgrammingError) as problem:
         raise ProtocolError(f"malformed dictionary data: {problem}") from problem
 
 

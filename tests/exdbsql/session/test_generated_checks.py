@@ -138,3 +138,13 @@ def test_new_constraints_replace_the_generated_code(loaded, ddl, in_transaction)
     with pytest.raises(exdbsql.IntegrityError):
         loaded.execute("UPDATE c SET u = 99")
     loaded.rollback()
+
+
+def test_the_error_of_an_index_expression_precedes_that_of_a_foreign_key():
+    (database,) = open_databases(SCHEMA.format(""), in_cluster=False)
+    connection = database.connect()
+    for _ in range(5):  # The later runs have a short form.
+        with pytest.raises(exdbsql.DataError, match="division by zero"):
+            connection.execute("INSERT INTO g VALUES (1, ?, ?)", (3, 0))
+        connection.rollback()
+    database.close()
