@@ -124,7 +124,8 @@ INTERLEAVED := tests/exdbsql/session/test_commit_during_a_read.py tests/exdbsql/
 
 test-compiled: $(COMPILED)/.built
 	$(WITH_COMPILED) $(BIN)/exdbsql --version | grep compiled
-	$(WITH_COMPILED) $(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/txn/test_certification.py tests/cluster tests/e2e tests/histories $(INTERLEAVED)
+	$(WITH_COMPILED) $(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "not patches and not slow" tests/cluster tests/e2e
+	$(WITH_COMPILED) $(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/txn/test_certification.py tests/histories $(INTERLEAVED)
 
 soak: $(INSTALLED)
 	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m "slow or soak"

@@ -17,5 +17,6 @@ def test_changes(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.slow
 def test_indexed(seed: int) -> None:
     run_indexed(seed, 100)

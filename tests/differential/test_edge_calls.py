@@ -9,6 +9,7 @@ from edge_calls import answer, calls
 
 
 @pytest.mark.parametrize("count", [1, pytest.param(100, marks=pytest.mark.soak)], ids=["few", "many"])
+@pytest.mark.slow
 def test_no_call_raises_an_internal_error(count):
     with closing(exdbsql.connect()) as con:
         con.autocommit = True

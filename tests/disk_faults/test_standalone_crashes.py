@@ -87,6 +87,7 @@ def check_restarts_after_kill(tmp_path, checker, omit=None):
             checker.check(restart(Recorder(tmp_path / "second", killed_at=point, omit=omit), point.promised))
 
 
+@pytest.mark.slow
 def test_power_cut(tmp_path, checker):
     checker.check(lifetime(tmp_path / "disk").points)
     assert checker.states > 100

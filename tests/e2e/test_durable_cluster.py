@@ -17,7 +17,7 @@ import local_cluster
 from forked import Popen
 from local_cluster import LocalCluster
 
-pytestmark = pytest.mark.timeout(300)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 BLACKOUTS = 3
 
 

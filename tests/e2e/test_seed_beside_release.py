@@ -1,5 +1,6 @@
 """Released nodes apply the seed rows that a current node proposes."""
 
+import pytest
 from released import MixedCluster
 
 import loopback
@@ -7,6 +8,7 @@ import loopback
 DDL = "CREATE TABLE t (id serial PRIMARY KEY, at timestamptz DEFAULT now());"
 
 
+@pytest.mark.slow
 def test_a_released_leader_commits_the_seed_rows_of_a_follower(tmp_path):
     cluster = MixedCluster(tmp_path)
     cluster.initialize(loopback.free_ports(6).start, DDL, is_disk=True)

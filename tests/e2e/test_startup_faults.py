@@ -13,7 +13,7 @@ from exdbsql.daemon.initialize import InitPlan, write_cluster
 from forked import Popen
 from local_cluster import LocalCluster
 
-pytestmark = pytest.mark.timeout(200)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(200)]
 ORIGINAL = "CREATE TABLE t (id integer PRIMARY KEY); CREATE LOCAL TABLE l (id integer);"
 UPDATED = ORIGINAL.replace("KEY", "KEY, v text")
 MIGRATION = "ALTER TABLE t ADD COLUMN v text"
@@ -130,7 +130,6 @@ def test_detached_in_memory_nodes_wait_for_the_cluster_that_they_left(tmp_path):
 
 
 @pytest.mark.parametrize("forced", [False, True])
-@pytest.mark.slow
 def test_a_member_that_starts_from_an_older_copy_recovers(durable, tmp_path, forced):
     execute(durable, 1, "INSERT INTO t VALUES (0)")
     execute(durable, 1, "INSERT INTO l VALUES (7)")

@@ -107,7 +107,8 @@ def costs(dictionary, nodes, in_transaction):
         return [lines_of(con, *(("BEGIN", one, "COMMIT") if in_transaction else (one,))) for one in STATEMENTS]
 
 
-@pytest.mark.parametrize(("nodes", "in_transaction"), [(1, False), pytest.param(3, True, marks=pytest.mark.slow)])
+@pytest.mark.parametrize(("nodes", "in_transaction"), [(1, False), (3, True)])
+@pytest.mark.slow
 def test_the_work_of_a_statement_does_not_grow_with_the_dictionary(dictionaries, nodes, in_transaction):
     few, many = (costs(dictionary, nodes, in_transaction) for dictionary in dictionaries)
     grown = {

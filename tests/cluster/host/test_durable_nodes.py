@@ -85,6 +85,7 @@ def test_the_newest_state_is_found_among_an_older_one_and_none(tmp_path: Path) -
         assert made.same_values() == {"early": 1} | {f"late{number}": number for number in range(50)}
 
 
+@pytest.mark.slow
 def test_one_node_alone_shows_its_rows_and_goes_on_when_told_to(tmp_path: Path) -> None:
     with processes(tmp_path, durable=True) as made:
         made.nodes[0].ask("put", "k", 1)

@@ -2,6 +2,7 @@
 
 from unittest.mock import patch
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -16,6 +17,7 @@ MANY = [None, *range(12)]
 @given(nulls_first=st.lists(st.booleans(), min_size=2, max_size=4), rng=st.randoms(use_true_random=True))
 @patch.object(sorted_set, "BLOCK_ENTRIES", 2)
 @patch.object(grouped_entries, "SMALL_GROUP", 3)
+@pytest.mark.slow
 def test_entries_follow_a_model(nulls_first, rng):
     order = KeyOrder([KeyPart(True, False, False, swapped) for swapped in nulls_first])
     entries, model = grouped_entries.GroupedEntries(order, rng.randrange(1, order.width), True), {}

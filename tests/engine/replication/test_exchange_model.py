@@ -155,6 +155,7 @@ STEPS = st.lists(
 
 @settings(max_examples=400, deadline=None)
 @given(STEPS)
+@pytest.mark.slow
 def test_dots_and_vectors_decide_as_causality_does_and_all_nodes_converge(steps: list[Any]) -> None:
     world = World()
     for step in steps:

@@ -226,6 +226,7 @@ def test_own_rows_whose_tables_got_other_names_while_the_node_was_away(
             made.crash(0)
 
 
+@pytest.mark.slow
 def test_checkpoints_beside_commits(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("exdbsql.engine.durability.checkpoints.SMALL_LOG", 20_000)
     with nodes(tmp_path, is_disk=True) as made:

@@ -113,6 +113,7 @@ def history(seed, steps):
 @pytest.mark.parametrize(
     ("seed", "steps"), [(0, 1500), *(pytest.param(seed, 6000, marks=pytest.mark.slow) for seed in range(1, 5))]
 )
+@pytest.mark.slow
 def test_two_sessions(seed, steps, monkeypatch):
     fast = list(history(seed, steps))
     monkeypatch.setattr("exdbsql.engine.query.prepare.compile_write", lambda *_: None)

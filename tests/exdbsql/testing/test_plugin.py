@@ -75,6 +75,7 @@ def test_subprocess(exdbsql_url):
 @pytest.mark.parametrize(
     "options", [("-p", "exdbsql.testing.plugin"), pytest.param(("-n", "2"), marks=pytest.mark.slow)]
 )
+@pytest.mark.slow
 def test_each_test_has_an_empty_database(run, tmp_path, options):
     (tmp_path / "msgpack.py").write_text("raise ImportError('a module of the project')")
     assert "5 passed" in run(USES_URL, *options)

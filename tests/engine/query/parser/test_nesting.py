@@ -106,6 +106,7 @@ def test_what_is_nested_deeply_is_evaluated_only_where_it_counts(con: exdbsql.Co
     assert con.execute(sql).fetchall() == [(0,), (1,)]
 
 
+@pytest.mark.slow
 def test_explain_and_changes_of_deep_statements(con: exdbsql.Connection) -> None:
     deep = "(1 + " * DEEP + "a" + ")" * DEEP
     assert con.execute(f"EXPLAIN SELECT {deep} FROM t WHERE {deep} > 0").fetchall()

@@ -72,6 +72,7 @@ def both(con: Connection, sql: str, *, ordered: bool) -> list[Any]:
 
 
 @pytest.mark.parametrize("seed", range(4))
+@pytest.mark.slow
 def test_queries_give_the_same_with_and_without_them(con: Connection, seed: int) -> None:
     chosen = random.Random(seed)
     for row in rows(chosen, 120):
