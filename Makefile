@@ -5,6 +5,8 @@ BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
 # The cluster tests often wait for timers, so two cores can serve three test processes.
 WORKERS ?= 3
+# These tests start real nodes, so they run in `make test-slow`.
+PROCESS_TESTS := tests/cluster/host tests/compatibility tests/e2e
 # setuptools warns that a local folder can hide an editable install. Here both are the same folder.
 PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --quiet --disable-pip-version-check
 
@@ -76,10 +78,11 @@ layers: $(INSTALLED)
 
 unit: $(INSTALLED)
 	@test -n "$$EXDBSQL_POSTGRESQL" || echo "EXDBSQL_POSTGRESQL is not set: tests that need that server are skipped"
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not slow"
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not slow" $(PROCESS_TESTS:%=--ignore %)
 
 test-slow: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m slow
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m slow $(PROCESS_TESTS:%=--ignore %)
+	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal $(PROCESS_TESTS)
 
 test-matrix: $(INSTALLED)
 	@test -n "$$EXDBSQL_POSTGRESQL" || { echo "set EXDBSQL_POSTGRESQL to the connection string of a PostgreSQL server"; exit 1; }
@@ -124,7 +127,7 @@ INTERLEAVED := tests/exdbsql/session/test_commit_during_a_read.py tests/exdbsql/
 
 test-compiled: $(COMPILED)/.built
 	$(WITH_COMPILED) $(BIN)/exdbsql --version | grep compiled
-	$(WITH_COMPILED) $(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "not patches and not slow" tests/cluster tests/e2e
+	$(WITH_COMPILED) $(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "not patches and not slow" tests/cluster tests/e2e/test_documents.py
 	$(WITH_COMPILED) $(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/txn/test_certification.py tests/histories $(INTERLEAVED)
 
 soak: $(INSTALLED)
