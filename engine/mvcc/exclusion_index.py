@@ -101,11 +101,11 @@ class SearchedEntries:
         return super()
 
 
-class _ColumnEntries(SearchedEntries, ColumnEntries):  # type: ignore[misc]  # `buckets` is only declared twice
+class _ColumnEntries(SearchedEntries, ColumnEntries):  # type: ignore[misc]  # both bases declare `buckets`
     pass
 
 
-class _GroupedEntries(SearchedEntries, GroupedEntries):  # type: ignore[misc]  # as above
+class _GroupedEntries(SearchedEntries, GroupedEntries):  # type: ignore[misc]  # both bases declare `buckets`
     pass
 
 

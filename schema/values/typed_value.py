@@ -14,7 +14,7 @@ class TypedValue:
     @property
     def type_name(self) -> str:
         """The name of its `TypeDefinition`."""
-        raise NotImplementedError
+        raise NotImplementedError  # abstract: each subclass defines it
 
     def byte_size(self) -> int:
         """The approximate size, for memory limits. Override it if the text is slow to make."""

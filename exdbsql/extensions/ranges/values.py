@@ -55,7 +55,7 @@ class Extent(TypedValue):
     @property
     def parts(self) -> tuple[Range, ...]:
         """The ranges that are not empty, in order. No two of them touch."""
-        raise NotImplementedError
+        raise NotImplementedError  # abstract: each subclass defines it
 
     @property
     def empty(self) -> bool:
@@ -87,7 +87,7 @@ class Extent(TypedValue):
         return f"<{self.name} {self}>"
 
     def __lt__(self, other: Any) -> bool:
-        raise NotImplementedError
+        raise NotImplementedError  # abstract: each subclass defines it
 
     def __gt__(self, other: Extent) -> bool:
         return other.__lt__(self)

@@ -46,7 +46,7 @@ class SearchObject(TypedValue):
     @classmethod
     def candidates(cls) -> Iterator[Self]:
         """All objects of the class."""
-        raise NotImplementedError
+        raise NotImplementedError  # abstract: each subclass defines it
 
     @classmethod
     def find(cls, reference: str | int) -> Self:

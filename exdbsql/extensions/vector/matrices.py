@@ -30,7 +30,7 @@ class Block:
     error: float
 
     def __init__(self, values: Sequence[Any]) -> None:
-        raise NotImplementedError
+        raise NotImplementedError  # abstract: each subclass defines it
 
     def size(self) -> int:
         """The bytes of the arrays."""
@@ -38,11 +38,11 @@ class Block:
 
     def products(self, query: Any, rows: Any) -> Any:
         """The inner products."""
-        raise NotImplementedError
+        raise NotImplementedError  # abstract: each subclass defines it
 
     def differences(self, query: Any, rows: Any) -> Any:
         """The sums of the absolute differences."""
-        raise NotImplementedError
+        raise NotImplementedError  # abstract: each subclass defines it
 
 
 class DenseBlock(Block):
