@@ -1,0 +1,1 @@
+"""A web shop: the Django application that `django_requests.py` measures."""
