@@ -15,7 +15,7 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo check test lint types layers unit test-slow test-matrix test-threads test-clients test-applications test-integrations conformance compiled test-compiled soak bench bench-cluster clean help
+.PHONY: demo check test lint types layers unit test-slow test-matrix test-threads install-clients test-clients test-applications test-integrations conformance compiled test-compiled soak bench bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
@@ -30,9 +30,7 @@ help:
 	@echo "make conformance    run Django's, SQLAlchemy's and PostgreSQL's own test suites (docs/conformance.md)"
 	@echo "make soak           run the soak tests, then randomized tests with new seeds until Ctrl-C"
 	@echo "make bench          compare the embedded engine with sqlite3, and with DuckDB and PostgreSQL if installed"
-	@echo "make bench-cluster  compare the commit rate of three nodes with other stores; needs a C compiler"
-	@echo "make compiled       compile the commit path into build/compiled (docs/compiled.md)"
-	@echo "make test-compiled  run the cluster and commit tests against the compiled build"
+	@echo "make bench-cluster  compare the commit rate of three nodes with other stores"
 	@echo "make clean          remove .venv, builds and caches"
 
 $(INSTALLED): pyproject.toml
@@ -98,7 +96,9 @@ $(CLIENTS)/.installed: $(INSTALLED)
 	@npm install --silent --ignore-scripts --prefix $(CLIENTS) pg@8
 	@touch $@
 
-test-clients: $(CLIENTS)/.installed
+install-clients: $(CLIENTS)/.installed
+
+test-clients: install-clients
 	PATH="$(abspath $(BIN)):$$PATH" NODE_PATH=$(CLIENTS)/node_modules $(BIN)/python -m pytest -q tests/clients
 
 test-applications: $(INSTALLED)
@@ -111,24 +111,9 @@ test-integrations: $(INSTALLED)
 conformance: $(INSTALLED)
 	$(BIN)/python -m tests.conformance
 
-# The compiled build is a full copy of the package in a separate folder, so the checkout stays pure Python.
-COMPILED := build/compiled
-WITH_COMPILED := PYTHONPATH=$(CURDIR)/$(COMPILED)
-
-$(COMPILED)/.built: $(INSTALLED) setup.py $(shell find exdbsql engine cluster schema shell -name '*.py')
-	@echo "compiling into $(COMPILED), which takes some minutes"
-	@rm -rf build
-	@EXDBSQL_COMPILE=1 $(BIN)/python setup.py --quiet build --build-lib $(COMPILED)
-	@touch $@
-
-compiled: $(COMPILED)/.built
-
-INTERLEAVED := tests/exdbsql/session/test_commit_during_a_read.py tests/exdbsql/session/test_interleaved_transactions.py
-
-test-compiled: $(COMPILED)/.built
-	$(WITH_COMPILED) $(BIN)/exdbsql --version | grep compiled
-	$(WITH_COMPILED) $(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "not patches and not slow" tests/cluster tests/e2e/test_documents.py
-	$(WITH_COMPILED) $(BIN)/pytest -q -n $(WORKERS) --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/txn/test_certification.py tests/histories $(INTERLEAVED)
+# These targets remain for scripts that call them (docs/upgrading.md).
+compiled test-compiled:
+	@echo "exdbsql has no compiled build; there is nothing to do"
 
 soak: $(INSTALLED)
 	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m "slow or soak"
@@ -139,9 +124,9 @@ bench: $(INSTALLED)
 	$(BIN)/python benchmarks/application.py --write
 	$(BIN)/python benchmarks/embedded.py --others
 
-bench-cluster: $(COMPILED)/.built
+bench-cluster: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[bench]'
-	$(BIN)/python benchmarks/cluster.py --compiled
+	$(BIN)/python benchmarks/cluster.py
 
 clean:
 	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis build *.egg-info

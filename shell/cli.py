@@ -9,7 +9,6 @@ import io
 import shlex
 import sys
 from importlib.metadata import version
-from importlib.util import find_spec
 from pathlib import Path
 from typing import Any
 
@@ -21,12 +20,9 @@ from exdbsql.shell.subcommands.dump import dump
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.status import status
 
-_BUILD = " (compiled)" if find_spec("exdbsql__mypyc") else ""
-"""See docs/compiled.md."""
-
 
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
-@click.version_option(version("exdbsql"), prog_name="exdbsql", message=f"%(prog)s %(version)s{_BUILD}")
+@click.version_option(version("exdbsql"), prog_name="exdbsql", message="%(prog)s %(version)s")
 def main() -> None:
     """A SQL database for Python programs: embedded, as a server, or as a replicated cluster."""
     for stream in (sys.stdin, sys.stdout, sys.stderr):

@@ -10,7 +10,6 @@ from click.testing import CliRunner
 
 import forked
 from exdbsql.daemon.config import load_config
-from exdbsql.session import session
 from exdbsql.shell.cli import main
 
 FAKE = [sys.executable, str(Path(__file__).parent / "fake_shell.py"), "shell", "fake:1"]
@@ -22,8 +21,7 @@ def shell(*arguments: str, stdin: str = "") -> subprocess.CompletedProcess[str]:
 
 def test_version():
     result = CliRunner().invoke(main, ["--version"])
-    build = "" if Path(session.__file__).suffix == ".py" else " (compiled)"
-    assert result.output == f"exdbsql {version('exdbsql')}{build}\n"
+    assert result.output == f"exdbsql {version('exdbsql')}\n"
 
 
 def test_c_runs_and_ends_undecorated():
