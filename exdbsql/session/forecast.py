@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.result import Parameters
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.table import REPLICATED
@@ -18,6 +18,10 @@ FEW_ROWS: Final = 1000
 
 FEW_BYTES: Final = 256 * 1024
 """So does one whose rows hold no more than this."""
+
+
+class Overrun(DefinitionsChanged):
+    """A query has run too long for an event loop. It has had no effect, and the caller of `run` starts it elsewhere."""
 
 
 class Forecast:
