@@ -31,14 +31,16 @@ class LockCalls:
 
     def acquire(self, *requests: LockRequest) -> Call | int:
         """Return the outcome, or a call that will have it or an error. The caller must be shielded from cancellation."""
-        call = self._request(lambda: self.client.acquire(*requests))
+        call = Request(self._run_calls)
         requests[0].notify = call.settle
+        self.weak.calls.append(lambda: self.client.acquire(*requests))
         self._listener.run_or_put(call)
         return call.result if isinstance(call.result, int) else call
 
     def call(self, wanted: SequenceCall) -> Call:
         """Ask the sequence server; see :meth:`LockClient.call`. The caller must be shielded from cancellation."""
-        call: Request = self._request(lambda: self.client.call(wanted, call.settle))
+        call = Request(self._run_calls)
+        self.weak.calls.append(lambda: self.client.call(wanted, call.settle))
         self._listener.run_or_put(call)
         return call
 
@@ -62,8 +64,9 @@ class LockCalls:
         return cast(list[LockInfo], found) if isinstance(found, list) else []
 
     def _request(self, action: Callable[[], None]) -> Request:
-        def run(_: Request) -> None:
-            action()
-            self._listener.runtime.locks.service.flush()
+        self.weak.calls.append(action)
+        return Request(self._run_calls)
 
-        return Request(run)
+    def _run_calls(self, _: Request) -> None:
+        self.weak.run_calls()
+        self._listener.runtime.locks.service.flush()

@@ -6,9 +6,13 @@
 3. While a table is contested, sessions request their weak locks on it from the lock table.
 
 Each side writes before it reads, so at least one of them sees the other.
+
+A session does not wait for its release to be sent, and may begin its next transaction first. The report of that
+transaction's locks must follow the release, which would otherwise free them. See `WeakLocks.calls`.
 """
 
-from collections.abc import Collection, Hashable
+from collections import deque
+from collections.abc import Callable, Collection, Hashable
 
 from exdbsql.cluster.locks.table import LockRequest, Owner
 from exdbsql.schema.base.lock_modes import RELATIONS, TableLocks
@@ -42,15 +46,25 @@ class WeakLocks:
         contested: the tables with strong locks, and whether these are in the leader's lock table.
         holders: the sessions.
         mutex: protects `WeakHolder.registered`.
+        calls: the sessions' calls of the lock client that have yet to run, in order.
     """
 
     def __init__(self) -> None:
         self.contested: dict[Hashable, bool] = {}
         self.holders: dict[Owner, WeakHolder] = {}
         self.mutex = new_lock()
+        self.calls: deque[Callable[[], object]] = deque()
+
+    def run_calls(self) -> None:
+        """Run the queued calls. The caller must be the one that may use the lock client."""
+        while self.calls:
+            self.calls.popleft()()
 
     def contest(self, tables: Collection[Hashable], *, cluster_wide: bool) -> list[LockRequest]:
-        """Mark tables as contested. Return the weak locks on them, which the caller must put into the lock table."""
+        """Mark tables as contested. Return the weak locks on them, which the caller must put into the lock table.
+
+        The lock client contests cluster-wide, and the calls that precede those locks run first.
+        """
         found = []
         with self.mutex:
             self.contested.update(dict.fromkeys(tables, cluster_wide))
@@ -59,6 +73,9 @@ class WeakLocks:
                     if table in tables:
                         holder.registered[table, mode] = cluster_wide
                         found.append(LockRequest(holder.owner, RELATIONS, {table}, mode, False))
+            earlier = len(self.calls) if cluster_wide else 0  # a release of the found locks needs the mutex
+        for _ in range(earlier):
+            self.calls.popleft()()
         return found
 
     def keep_contested(self, tables: Collection[Hashable], *, cluster_wide: bool) -> None:

@@ -27,6 +27,15 @@ def report_nothing(contest):
     return lambda *arguments, **options: contest(*arguments, **options)[:0]
 
 
+def overtake_releases(contest):
+    def broken(weak, *arguments, **options):
+        calls, weak.calls = weak.calls, ()
+        found, weak.calls = contest(weak, *arguments, **options), calls
+        return found
+
+    return broken
+
+
 def ignore_position(report):
     return lambda client, serial, tables, _: report(client, serial, tables, 0)
 
@@ -53,6 +62,7 @@ def do_nothing(_):
     ("target", "method", "breaker", "symptom"),
     [
         pytest.param(WeakLocks, "contest", report_nothing, "both hold", id="no report of weak locks"),
+        pytest.param(WeakLocks, "contest", overtake_releases, "both hold|not awaited", id="report before a release"),
         pytest.param(LockClient, "_report", ignore_position, "before its node has applied", id="contest ends early"),
         pytest.param(LockTable, "grant", skip_placeholders, "both hold", id="no placeholder locks"),
         pytest.param(LockTable, "_blocker", choose_writers_early, "not awaited", id="writers before the reports"),

@@ -118,6 +118,7 @@ class TableSession(Session):
     def request(self, requests, then):
         self.pending, self.has_requested = requests, True
         requests[0].notify = partial(self.answered, requests, then)
+        self.weak.run_calls()
         self.service.client.acquire(*requests)
         if self.world.rng.random() < 0.1:
             self.later(partial(self.time_out, requests), 40)
@@ -153,11 +154,15 @@ class TableSession(Session):
         super().committed(result)
 
     def end(self):
-        """A transaction whose locks no lock table knows sends no message."""
+        """A transaction whose locks no lock table knows sends no message. In some seeds a release is queued."""
         self.held = set()
         self.holder.entries.clear()
         if self.weak.to_release(self.holder) or self.has_requested:
-            self.service.client.release(self.owner)
+            self.weak.calls.append(partial(self.service.client.release, self.owner))
+            if self.world.seed % 3 == 1:
+                self.later(self.weak.run_calls, 100)
+            else:
+                self.weak.run_calls()
         self.has_requested = False
         self.begin()
 
