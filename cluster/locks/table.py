@@ -205,11 +205,14 @@ class LockTable:
         return True
 
     def is_free(self, owner: Owner, space: Space, key: Hashable) -> bool:
-        """Whether no other owner holds a key in any mode, and nobody waits in its space."""
+        """Whether no other owner holds a key in any mode, and nobody waits for it."""
         for hold, keys in self._held.get(space, {}).items():
             if hold[0] != owner and (not keys.isdisjoint((key,)) or ALL in keys):
                 return False
-        return not self._waiting or all(request.space != space for request in self._waiting.values())
+        for request in self._waiting.values():
+            if request.space == space and (not request.keys.isdisjoint((key,)) or ALL in request.keys):
+                return False
+        return True
 
     def _is_busy(self, request: LockRequest) -> bool:
         """Whether a blocked request is refused. One that must not wait still awaits the reports of the nodes."""
@@ -347,7 +350,8 @@ class LockTable:
             for other in self._waiting.values():
                 if other is request:
                     break
-                if request.queues_behind(other):
+                is_passed = request.mode & ROW_LOCKS and other.mode & ROW_LOCKS and not other.reserved  # saves the call
+                if not is_passed and request.queues_behind(other):
                     ahead.append(other)
         return ahead
 
@@ -366,8 +370,21 @@ class LockTable:
         return any(hold[1] & EXPLICIT for one in (request, *self._ahead(request)) for hold in self._holders(one))
 
     def _wake(self, owner: Owner) -> None:
+        """Examine the requests that wait for an owner. Those for a row that has just got a new holder wait for that."""
+        heir = None
         for request in [request for request in self._waiting.values() if request.blocker == owner]:
+            if (
+                heir is not None
+                and heir.keys == request.keys
+                and heir.space == request.space
+                and request.mode & ROW_LOCKS & CONFLICTS[heir.mode]
+                and self.holds(heir)
+            ):
+                request.blocker = heir.owner
+                continue
             self.try_again(request)
+            if request.blocker is None and len(request.keys) == 1:
+                heir = request
 
     def try_again(self, request: LockRequest) -> None:
         """Grant a waiting request if nothing blocks it."""

@@ -145,9 +145,8 @@ class LockNeeds:
 
     def add_short(self, needs: Iterable[Need]) -> None:
         """Add the locks of a short form."""
-        for (space, key), mode in needs:
-            if space[0] != _GROUPS:
-                self.keys.setdefault((space, mode), {})[key] = None
+        for group, keys in grouped(needs).items():
+            self.keys.setdefault(group, {}).update(keys)
 
     def add_writes(self, store: TableStore, keys: Collection[Key]) -> None:
         """Add the locks of written rows, and of their unique values and immediate references."""
@@ -292,6 +291,35 @@ class LockNeeds:
                     if reference.child.changed_since(key, snapshot):
                         return left_behind(reference, value, deleted=gone[value])
         return None
+
+
+def grouped(needs: Iterable[Need]) -> Needs:
+    """The locks of a short form, as a lock table takes them."""
+    keys: Needs = {}
+    for (space, key), mode in needs:
+        if space[0] != _GROUPS:
+            keys.setdefault((space, mode), {})[key] = None
+    return keys
+
+
+def are_unchanged(transaction: "Transaction", needs: list[Need], children: Iterable[TableStore]) -> bool:
+    """Whether no commit since the snapshot has changed what the locks of a short form protect, or one of the tables."""
+    snapshot, tables, has_others = transaction.snapshot, transaction._database.tables_by_id, False
+    for child in children:
+        if child.changed_at > snapshot:
+            return False
+    for (space, key), mode in needs:
+        store = tables.get(space[1])
+        if store is not None and store.changed_at > snapshot:
+            if not mode & (UPDATED | REPLACED):
+                has_others = True
+            elif store.changed_since(key, snapshot):
+                return False
+    if not has_others:
+        return True
+    locks = LockNeeds(transaction)
+    locks.keys = grouped(needs)
+    return locks.conflict() is None
 
 
 def changed_row(

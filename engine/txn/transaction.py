@@ -710,37 +710,39 @@ class Transaction(Reads):
         that its commit finds the change.
 
         Raises:
-            ConflictError: a row that this transaction has written was changed by another commit meanwhile, or a unique
-                value of it taken, or its table altered.
+            ConflictError: a row that this transaction has written was changed by another commit meanwhile, or an
+                unlocked unique value of it taken, or its table altered.
         """
         database = self._database
         if self.later is not None:
             self.catch_up()
-        if database.head[0] == self.snapshot:
+        snapshot = self.snapshot
+        if database.head[0] == snapshot:
             return
-        if not (self.has_writes or self.emptied):
+        if not self.by_table and self.catalog is None and not self.emptied:
             self._move_snapshot()
             return
         with database.commit_lock:  # no commit may slip in between the check and the new snapshot
-            copied = () if self.catalog is None else self.catalog.origins
-            if any(
-                origin.dropped or origin.changed_at > self.snapshot for origin in (*copied, *self.replaced_tables())
-            ):
-                return
-            for overlay in self.overlays:
-                store = overlay.store
-                if store.dropped or store.renamed_at > self.snapshot:
+            if self.catalog is not None or self.emptied:
+                copied = (*(() if self.catalog is None else self.catalog.origins), *self.replaced_tables())
+                if any(origin.dropped or origin.changed_at > snapshot for origin in copied):
+                    return
+            for store, overlay in self.by_table.items():
+                if (store.dropped or store.renamed_at > snapshot) and overlay.writes:
                     raise constraints.missing_table_conflict(store.name)
-                if store.changed_at > self.snapshot and (
-                    self.catalog or constraints.may_collide(overlay, self.snapshot)
-                ):
-                    for key in overlay.writes:
-                        if store.changed_since(key, self.snapshot):
+                if store.changed_at > snapshot:
+                    for key in overlay.writes.keys() & store.chains.keys():
+                        if store.chains[key][0] > snapshot:
                             raise constraints.write_conflict(store, key, None)
-                    broken = constraints.newest_violation(store, overlay.writes)
-                    if isinstance(broken, IntegrityError) and broken.constraint not in self.deferral.deferred_of(store):
-                        raise constraints.unique_conflict(broken)
+                    if store.checked_indexes and (self.catalog is not None or not self.takes_locks):
+                        self._check_unique_values(overlay)  # locked ones are left to the commit
             self._move_snapshot()
+
+    def _check_unique_values(self, overlay: Overlay) -> None:
+        if self.catalog or constraints.may_collide(overlay, self.snapshot):
+            broken = constraints.newest_violation(overlay.store, overlay.writes)
+            if isinstance(broken, IntegrityError) and broken.constraint not in self.deferral.deferred_of(overlay.store):
+                raise constraints.unique_conflict(broken)
 
     def _move_snapshot(self) -> None:
         holders = self._database.snapshots.holders

@@ -7,20 +7,26 @@ from time import monotonic
 from typing import Final
 
 from exdbsql.cluster.host.lock_calls import LockCalls
-from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTable, Owner, Space, describe
+from exdbsql.cluster.locks.table import ALL, WAITING, LockInfo, LockRequest, LockTable, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.engine.txn.lock_needs import Need
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.base.lock_modes import RELATIONS
+from exdbsql.schema.base.lock_modes import EXCLUSION, RELATIONS
 from exdbsql.schema.base.locks import new_lock
 
 _WAITING_SESSIONS: Final = ("waiting sessions",)
 """A guard that makes all optimistic commits of a standalone database take locks."""
 
+KEYED_SPACES: Final = ("row", "unique")
+"""The kinds of spaces with thin locks in which only equal keys conflict."""
+
 
 class ThinLocks:
-    """The uncontended row locks of a transaction. The first `copied` of the `needs` are also in the lock table."""
+    """The latest row locks of a transaction.
+
+    The first `copied` of the `needs` are in the lock table. So is a later one for which the transaction has waited.
+    """
 
     __slots__ = ("copied", "needs", "owner")
 
@@ -34,7 +40,7 @@ class LocalLocks:
 
     Attributes:
         thin: the holder of each key that only one transaction has locked, if the table knows no other interest in it.
-            Such a lock costs this one entry. A request to the table first moves them all into it.
+            Such a lock costs this one entry. A request for the key first moves its holder's thin locks into the table.
         spaces: the spaces that the table knows.
     """
 
@@ -44,23 +50,34 @@ class LocalLocks:
         self._has_strong_locks = False
         self.mutex = new_lock()
         self.guarded, self.spaces = self._table.guarded, self._table.spaces
-        self.is_free = self._table.is_free
+        self.is_free, self.holds = self._table.is_free, self._table.holds
         self.thin: dict[tuple[Space, Hashable], ThinLocks] = {}
 
-    def inflate(self, *more: ThinLocks) -> None:
-        """Move the thin locks into the table. The caller holds the mutex."""
-        for locks in {*self.thin.values(), *more}:
-            for (space, key), mode in locks.needs[locks.copied :]:
-                self._table.grant(LockRequest(locks.owner, space, {key}, mode))
+    def inflate(self, *holders: ThinLocks) -> None:
+        """Move the thin locks of some transactions into the table. The caller holds the mutex."""
+        for locks in holders:
+            for resource, mode in locks.needs[locks.copied :]:
+                self._table.grant(LockRequest(locks.owner, resource[0], {resource[1]}, mode))
+                if self.thin.get(resource) is locks:
+                    del self.thin[resource]
             locks.copied = len(locks.needs)
-        self.thin.clear()
+
+    def _inflate_holders(self, request: LockRequest) -> None:
+        """Move the thin locks that could conflict with a request into the table."""
+        space, thin = request.space, self.thin
+        if space[0] in KEYED_SPACES and ALL not in request.keys and len(request.keys) <= len(thin):
+            for key in request.keys:
+                if (space, key) in thin:
+                    self.inflate(thin[space, key])
+        elif space[0] in (*KEYED_SPACES, EXCLUSION):
+            self.inflate(*set(thin.values()))
 
     def acquire(self, *requests: LockRequest) -> Call | int:
         """Return the outcome of one request, or a call that will have it."""
         (request,) = requests
         with self.mutex:
             if self.thin:
-                self.inflate()
+                self._inflate_holders(request)
             if request.is_strong:
                 self._has_strong_locks = True
                 for held in self._weak.contest(request.keys, cluster_wide=False):
@@ -107,7 +124,7 @@ class LocalLocks:
     def listing(self) -> list[LockInfo]:
         """The held and awaited locks."""
         with self.mutex:
-            self.inflate()
+            self.inflate(*set(self.thin.values()))
             return self._table.listing()
 
 

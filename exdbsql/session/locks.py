@@ -33,28 +33,27 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of
-from exdbsql.engine.txn.lock_needs import LockNeeds, Need, Needs, Rerun, changed_row, rows_of
+from exdbsql.engine.txn.lock_needs import LockNeeds, Needs, Rerun, changed_row, rows_of
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.row_locker import is_written_by_others
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, SERIALIZABLE
-from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY, RELATIONS, SHARED
+from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY, SHARED
 from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
-from exdbsql.session.lock_batch import LockBatch, run_alone_batched, run_batched
+from exdbsql.session.lock_batch import run_alone_batched, run_batched
 from exdbsql.session.lock_manager import LockManager
-from exdbsql.session.lock_owner import LockOwner, Wanted
 from exdbsql.session.notifications import SessionNotifications
 from exdbsql.session.ordered_sequences import OrderedSequences, placeholders
 from exdbsql.session.priority import LONGEST_LEASE_S, TABLE_LOSSES, Losses
+from exdbsql.session.short_locks import FEW_KEYS, ShortLocks, may_be_thin
 
 ATTEMPTS: Final = 100
 """How often the node runs a statement or a READ COMMITTED transaction before it reports a conflict."""
 
-FEW_KEYS: Final = 32
 PATIENT_ATTEMPTS: Final = 3
 """A statement with more than `FEW_KEYS` locks that has run this often delays other writers until it has its locks."""
 
@@ -66,7 +65,7 @@ Mark = tuple[int, int, int, int]
 NO_LOCKS: Final[Mark] = (0, 0, 0, 0)
 
 
-class SessionLocks(LockOwner):
+class SessionLocks(ShortLocks):
     """Implements :class:`~exdbsql.engine.txn.row_locker.RowLocker` and the session's hooks.
 
     Attributes:
@@ -79,15 +78,12 @@ class SessionLocks(LockOwner):
         losses: the recent conflicts, or None.
         selected: the rows that the running statement has selected for locking.
         ordered: the source of sequence values if `sequence_allocation` is ``ordered`` in a cluster, else None.
-        batch: the postponed locks of the running statement's routines, or None.
         effects: functions that undo what the running statement has done outside its transaction, if it runs again.
     """
 
     __slots__ = (
-        "_attempt_from",
         "_has_lost",
         "_shared",
-        "batch",
         "checks_commit",
         "effects",
         "guarded",
@@ -100,9 +96,8 @@ class SessionLocks(LockOwner):
     def __init__(
         self, manager: LockManager, engine: Engine, running: Cancellation, notifications: SessionNotifications
     ) -> None:
-        super().__init__(manager, running, lambda one: engine.dictionary.sequence_by_id(one) is not None)
+        super().__init__(manager, engine, running)
         self.notifications = notifications
-        self.batch: LockBatch | None = None
         self.effects: list[Callable[[], object]] = []
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self._counted: weakref.ref[ConflictError] | None = None
@@ -111,10 +106,7 @@ class SessionLocks(LockOwner):
         self.ordered: OrderedSequences | None = None
         self.guarded = manager.may_guard
         self.selected: list[tuple[TableStore, Sequence[Key], int]] = []
-        self._engine = engine
         self._shared: dict[tuple[TableStore, Key], Row | None] = {}
-        self._attempt_from: int | None = None
-        """The position of the first lock of a statement that gave up and is about to run again."""
         self.losses: Losses | None = None
         self._has_lost = False
         self._refusal: ConflictError | None = None
@@ -132,23 +124,6 @@ class SessionLocks(LockOwner):
         return self.waits or self.losses is not None or self.ordered is not None
 
     # Statements
-
-    def lock(self, transaction: Transaction, needs: list[Need], children: tuple[TableStore, ...]) -> bool:
-        """Take the locks of a short form. Return whether its rows, and the referencing tables, are unchanged."""
-        batch = self.batch
-        if batch is not None and not children and transaction.snapshot == self._engine.head[0] and batch.accepts():
-            batch.needs.add_short(needs)
-            return True
-        position = self.position - sum(any(need is one for one in needs) for need in self._thin.needs[-len(needs) :])
-        locks = LockNeeds(transaction)
-        locks.add_short(needs)
-        if self.position - position < len(needs):  # otherwise `take` has them all
-            self.begin_statement()
-            self.acquire_all(self._wanted(locks.keys))
-        if locks.conflict() is None and all(child.changed_at <= transaction.snapshot for child in children):
-            return True
-        self._attempt_from = position
-        return False
 
     def run_planned(
         self, planned: PlannedStatement, transaction: Transaction, call: Callable[..., Any], values: Any, alone: bool
@@ -183,7 +158,7 @@ class SessionLocks(LockOwner):
         """
         self.begin_statement()
         start = 0 if alone else self.position if self._attempt_from is None else self._attempt_from
-        self._attempt_from = None
+        self._attempt_from = self.outdated = None
         has_savepoints, mark = transaction.has_savepoints, transaction.savepoint()
         dictionary, may_refresh = self._engine.dictionary, alone or transaction.isolation == READ_COMMITTED
         notified, effects, session = len(self.notifications.pending), len(self.effects), transaction.given_values
@@ -298,17 +273,6 @@ class SessionLocks(LockOwner):
         while len(self.effects) > length:
             self.effects.pop()()
 
-    def _is_alone_in(self, store: TableStore) -> bool:
-        return self.holds(RELATIONS, store.definition.id, modes.ACCESS_EXCLUSIVE_LOCK)
-
-    def _wanted(self, needs: Needs) -> list[Wanted]:
-        tables = self._engine.tables_by_id
-        return [
-            (space, keys, mode, store.kind is REPLICATED)
-            for (space, mode), keys in needs.items()
-            if (store := tables.get(space[1])) is not None and not self._is_alone_in(store)
-        ]
-
     def _lock_needs(self, needs: LockNeeds) -> None:
         """A statement that waited with the locks of its earlier attempts would cause deadlocks, so it releases them.
 
@@ -317,7 +281,7 @@ class SessionLocks(LockOwner):
         if not needs.keys and needs.earlier is None and self.in_routine:  # `lock_so_far` has taken them
             return
         wanted, earlier, attempt = self._wanted(needs.keys), needs.earlier, needs.attempt
-        if earlier is None and (self.in_routine or needs.has_routines) and self._take_few(wanted):
+        if earlier is None and self._take_few(wanted):
             return
         batch = self.batch if self.in_routine and earlier is None and needs.has_only_keys else None
         if batch is not None and wanted and batch.accepts():
@@ -331,17 +295,6 @@ class SessionLocks(LockOwner):
             if not needs.has_claims and (attempt <= PATIENT_ATTEMPTS or _size(needs) <= FEW_KEYS):
                 self._unlock_rows(earlier, {})
         self.acquire_all(wanted)
-
-    def take_if_free(self, needs: LockNeeds) -> bool:
-        """Take locks without waiting. Some may stay locked after False."""
-        return self.acquire_all(self._wanted(needs.keys), waits=False)
-
-    def _take_few(self, wanted: list[Wanted]) -> bool:
-        """Try thin locks. They are not worth it for a single statement, but a routine runs many."""
-        if not self.manager.is_standalone or not _may_be_thin(wanted):
-            return False
-        self.active = True
-        return self.take([((space, key), mode) for space, keys, mode, _ in wanted for key in keys])
 
     def _unlock_rows(self, position: int, kept: Needs) -> None:
         def choose(request: LockRequest) -> set[Hashable]:
@@ -434,7 +387,8 @@ class SessionLocks(LockOwner):
             needs = LockNeeds(transaction)
             for store, writes in changes_of(transaction):
                 needs.add_deferred(store, writes)
-            self.acquire_all(self._wanted(needs.keys))
+            if needs.keys and not self._take_few(wanted := self._wanted(needs.keys)):
+                self.acquire_all(wanted)
 
     def before_commit(self, transaction: Transaction) -> None:
         """Take the locks that a commit needs. Call it before every commit, if `guarded`.
@@ -472,7 +426,7 @@ class SessionLocks(LockOwner):
         if (
             locks_all
             and _size(needs) <= FEW_KEYS
-            and _may_be_thin(wanted)
+            and may_be_thin(wanted)
             and self.take([((s, key), m) for s, keys, m, _ in wanted for key in keys])
         ):
             return
@@ -540,7 +494,7 @@ class SessionLocks(LockOwner):
 
     def rollback_to(self, mark: Mark) -> None:
         """Release the locks taken since a savepoint."""
-        self._attempt_from = None
+        self._attempt_from = self.outdated = None
         self._unlock_from(mark[0])
         self._unlock_weak_from(mark[1])
         while len(self._shared) > mark[2]:
@@ -550,7 +504,7 @@ class SessionLocks(LockOwner):
     def end(self) -> None:
         """Release the locks after a commit has been applied, or after a rollback. Call it if `active`."""
         self.release()
-        self._attempt_from = None
+        self._attempt_from = self.outdated = None
         if self.notifications.pending:
             self.notifications.rollback_to(0)
         if self._shared:
@@ -565,10 +519,6 @@ class SessionLocks(LockOwner):
 @lru_cache(1024)
 def _use_of_sequence(sequence_id: int) -> modes.TableLocks:
     return frozenset([(sequence_id, modes.ROW_EXCLUSIVE_LOCK)])
-
-
-def _may_be_thin(wanted: list[Wanted]) -> bool:
-    return all(len(keys) <= FEW_KEYS and space[0] != modes.EXCLUSION for space, keys, _, _ in wanted)
 
 
 def _may_have_read(transaction: Transaction, violation: IntegrityError) -> bool:

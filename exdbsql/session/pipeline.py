@@ -22,7 +22,7 @@ from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.statement_cache import SMALL_BATCH, DefinitionsChanged, PlannedStatement
 from exdbsql.common.cancellation import BUSY, StatementCancelled
 from exdbsql.common.result import Answer, Parameters
-from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS
+from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS, WriteFastPath
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import FAST_S
@@ -111,6 +111,9 @@ class Pipeline:
                 if (short := planned.short[modes.steps]) is not None:
                     if transaction.is_plain and block.early is None:
                         outcome = short(planned, parameters, transaction)
+                        if outcome is None and self._locks.outdated and transaction.log is not None:
+                            follow(block)
+                            outcome = self._repeat_short(planned, short, parameters, block.enter())
                 elif (read := planned.read) is not None and transaction.is_plain:
                     outcome = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
                     if modes.steps and transaction.log and outcome is not None:
@@ -122,7 +125,11 @@ class Pipeline:
                     short = planned.short[COMMITS | modes.steps & LOCKS]
                     if short is not None and (outcome := short(planned, parameters, block.given_values)) is not None:
                         self._locks.counters.commits += 1
-                if modes.waits and outcome is not None:
+                    elif short is not None and modes.waits:  # a row may be locked
+                        outcome = self._run_short_alone(planned, parameters)
+                elif planned.writes:
+                    outcome = self._run_short_alone(planned, parameters)
+                if outcome is not None and self._locks.active:
                     self._locks.end()
         except DefinitionsChanged:
             planned = None
@@ -149,14 +156,54 @@ class Pipeline:
                 usage.rows += count - 1
         return planned.shape, outcome, count, None
 
+    def _repeat_short(
+        self, planned: PlannedStatement, short: WriteFastPath, parameters: Parameters, transaction: Transaction
+    ) -> Any:
+        """After a wait, run a short form again on the new snapshot. Only the general form reuses sequence values."""
+        if planned.dictionary is not self._plans.catalog.dictionary:
+            raise DefinitionsChanged
+        if not transaction.is_plain or transaction.given_values.former:
+            return None
+        return self._locks.repeat(short, planned, parameters, transaction)
+
+    def _run_short_alone(self, planned: PlannedStatement, parameters: Parameters) -> Any:
+        """Run a short form as a transaction of its own. Return None if the general form must run."""
+        block, locks = self._block, self._locks
+        short = planned.short[block.modes.steps & LOCKS]
+        if short is None or locks.losses is not None or block.given_values.former:
+            return None
+        transaction = block.start()
+        try:
+            if planned.dictionary is not self._plans.catalog.dictionary:
+                raise DefinitionsChanged
+            outcome = short(planned, parameters, transaction) if transaction.is_plain else None
+            if outcome is None and locks.outdated:
+                transaction.refresh()
+                outcome = self._repeat_short(planned, short, parameters, transaction)
+            if outcome is not None:
+                self._committer.commit_transaction(transaction)
+            return outcome
+        except ConflictError as conflict:
+            locks.end()
+            if not locks.retries(conflict, 1):
+                raise
+            if block.modes.checks_statements:
+                self._before_snapshot(planned)
+            return None
+        finally:
+            transaction.end()
+
     # The steps before the snapshot
 
     def _before_snapshot(self, planned: PlannedStatement) -> None:
         """Refuse the statement or take its table locks. Under READ COMMITTED, also take its snapshot."""
         block, locks = self._block, self._locks
         modes = block.modes
-        if block.failed or modes.read_only or self._in_cluster:
+        if block.failed or modes.read_only:
             self.check_may_run(planned)
+        elif self._in_cluster:
+            if planned.writes_replicated:
+                self._database.require_quorum()
         elif not modes.steps:
             modes.checks_statements = False
         else:

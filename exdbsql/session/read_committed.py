@@ -146,7 +146,7 @@ def _note(transaction: Transaction, planned: PlannedStatement, values: Any, outc
 
 def follow(block: TransactionBlock) -> None:
     """Take a new snapshot for the next statement. Raises ConflictError as `run_logged` does."""
-    transaction = block.enter()
+    transaction = block.transaction or block.enter()
     try:
         transaction.refresh()
     except ConflictError as conflict:

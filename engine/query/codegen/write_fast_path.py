@@ -157,10 +157,7 @@ class _Compiler(ChangeCompiler):
             return self.proof.unless("not session.locker.take(needs)")
         incoming = self.proof.links.incoming.get(self.store, ()) if isinstance(self.change, Delete) else ()
         children = "".join(f"{self.module.bind('child', reference.child)}, " for reference in incoming)
-        tests = [f"needs and not txn.given_values.locker.lock(txn, needs, ({children}))"]
-        if self.is_standalone:
-            tests.insert(0, f"not (txn.given_values.locker.take(needs) and {self.database}.head[0] == txn.snapshot)")
-        return self.proof.unless(" and ".join(tests))
+        return self.proof.unless(f"needs and not txn.given_values.locker.lock(txn, needs, ({children}))")
 
     def _logging(self, outcome: str) -> list[str]:
         """Lines that add an entry to the log; see :mod:`exdbsql.session.read_committed`."""
