@@ -32,6 +32,7 @@ from exdbsql.session.commits import Committer
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.consistency import Consistency
 from exdbsql.session.coordination import SessionCoordination
+from exdbsql.session.forecast import Overrun
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.read_committed import Call, follow, follow_in_routine, kept_rows, log_read, run_logged
 from exdbsql.session.statement_timer import StatementTimer
@@ -69,15 +70,16 @@ class Pipeline:
         self._in_cluster = self._database.replication is not None
         self._commits_directly = not self._in_cluster and self._database.storage is None
 
-    def run(self, sql: str, parameters: Parameters = None) -> Answer:
-        """Run one statement."""
+    def run(self, sql: str, parameters: Parameters = None, planned: PlannedStatement | None = None) -> Answer:
+        """Run one statement. `planned` is its authorized plan, if the caller has just looked that up."""
         running, plans = self._running, self._plans
         if running.thread or in_callbacks:
             if self._guard.is_reentered:
                 return self._run_reentered(sql, parameters)
             self._guard.check_may_start()
         self.last_query = sql
-        planned = plans.planned.get(sql)
+        if planned is None:
+            planned = plans.planned.get(sql)
         if self._consistency.catches_up and sql not in self._controls:
             self._consistency.before_planning(sql)
         if planned is None or planned.dictionary is not plans.catalog.dictionary:
@@ -270,6 +272,8 @@ class Pipeline:
                     planned, started = found, perf_counter()
                 answer = self._run_guarded(sql, planned, parameters, has_begun)
                 break
+            except Overrun:
+                raise
             except DefinitionsChanged:
                 planned = None
         usage, count = planned.usage, answer[2] if answer[3] is None else len(answer[1] or ())
