@@ -137,13 +137,14 @@ class Reference:
     def children_seen(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
         """(value, key, row) of the referencing rows that the transaction sees."""
         _refuse_made_anew(self.child, reads)
-        found: list[tuple[Value, Key, Row]] = []
-        if self.children is None:
+        lookup, read = self.children, self.child_value
+        if lookup is None:
             return self._search_children(reads, values)
-        for value in values:
-            items = reads.seek_items(self.children.index, self.children.value(value))
-            found += [(value, key, row) for key, row in items]
-        return found
+        items = reads.seek_many_items(
+            lookup.index, values if lookup.reorder is None else [*map(lookup.reorder, values)]
+        )
+        given = dict(zip(values, values, strict=True)) if items else {}  # 1.0 references 1.00
+        return [(given[read(row)], key, row) for key, row in items]
 
     def _search_children(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
         lookup = self.by_prefix
@@ -169,7 +170,8 @@ class Reference:
             return [(value, key) for value, key, _ in self._search_children(_NEWEST, values)]
         index, lookup = self.children.index, self.children
         rows = self.child.rows
-        return [(value, key) for value in values for key in index.keys(lookup.value(value)) if key in rows]
+        found = map(index.keys, values if lookup.reorder is None else map(lookup.reorder, values))
+        return [(value, key) for value, keys in zip(values, found, strict=True) for key in keys if key in rows]
 
     # Errors
 

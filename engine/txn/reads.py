@@ -5,7 +5,7 @@ remaining code handles tables that changed after the snapshot or have buffered w
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from itertools import chain, islice
+from itertools import chain, filterfalse, islice
 from operator import countOf, itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
@@ -39,6 +39,8 @@ if TYPE_CHECKING:
 
 
 _LARGE_BUCKET: Final = 256
+_WRITES_PER_VALUE: Final = 200
+"""An index lookup that regards own writes takes as long as a test of so many writes for deletions."""
 _INDEX_ROW_COST: Final = 6
 """A row from a multicolumn index costs about as much as this many rows of a table scan."""
 
@@ -219,6 +221,13 @@ class Reads:
 
     def seek_many_items(self, index: Index, values: Collection[Any]) -> list[tuple[Key, Row]]:
         """As `seek_many`, with the keys."""
+        store = index.store
+        writes = self.by_table[store].writes if store in self.by_table else {}
+        if len(writes) <= _WRITES_PER_VALUE * len(values) and not any(writes.values()):  # at most deletions
+            keys = list(filterfalse(writes.__contains__, chain.from_iterable(map(index.keys, values))))
+            items = [(key, row) for key in keys if (row := store.rows.get(key)) is not None]
+            if store.changed_at <= self.snapshot:
+                return items
         return [item for value in values for item in self.seek_items(index, value)]
 
     def seek_items(self, index: Index, value: Any) -> list[tuple[Key, Row]]:
