@@ -202,7 +202,7 @@ class SequenceValues:
             Error: the cluster's, where a new block is needed.
         """
         if log is None and self.keep is not None:
-            return self._next_kept(sequence, self.keep)
+            return self._take_kept(sequence, 1, self.keep).start
         if log is None and (value := next(self.ready.get(id(sequence), NONE_READY), None)) is not None:
             return value
         with self._lock:
@@ -230,21 +230,29 @@ class SequenceValues:
                             value = self._from_block(sequence)
         return value
 
-    def _next_kept(self, sequence: Sequence, keep: Callable[[int, int], None]) -> int:
-        """The next value of a durable database, which has written down before that it will not give it again."""
+    def next_many(self, sequence: Sequence, number: int) -> range:
+        """The next values of a standalone database: at least one, and at most `number`. Errors are those of `next`."""
+        if self.keep is not None:
+            return self._take_kept(sequence, number, self.keep)
+        with self._lock:
+            return self._take(sequence, number)
+
+    def _take_kept(self, sequence: Sequence, number: int, keep: Callable[[int, int], None]) -> range:
+        """Up to `number` values of a durable database, which has logged before that it will not give them again."""
         while True:
             with self._lock:
                 kept = self._kept.get(sequence.id) or self._kept.setdefault(sequence.id, _Kept())
                 if kept.left and kept.increment != sequence.increment:  # uncommitted DDL has changed it
                     kept.left = 0
                 if kept.left:
-                    kept.left -= 1
-                    return self._take(sequence, 1).start
+                    number = min(number, kept.left)
+                    kept.left -= number
+                    return self._take(sequence, number)
             with self._asking:  # one thread writes, the others wait for it
                 with self._lock:
                     if kept.left or self._kept.get(sequence.id) is not kept:
                         continue
-                    ahead = self._reach(sequence, AHEAD)
+                    ahead = self._reach(sequence, max(number, AHEAD))
                     # Before it is written: a checkpoint that comes in between must have it too.
                     kept.upcoming = ahead.stop
                 keep(sequence.id, kept.upcoming)

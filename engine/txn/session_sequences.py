@@ -11,6 +11,7 @@ from uuid import UUID, uuid4
 from exdbsql.engine.txn.sequences import Position, SequenceLog, SequenceValues, after_value
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import did_you_mean, fold, truncate_name
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
@@ -190,6 +191,19 @@ class SessionValues:
             self.statement.setdefault(sequence_id, []).append(value)
         return value
 
+    def draw_many(self, sequence: Sequence, values: SequenceValues, log: SequenceLog | None, number: int) -> list[int]:
+        """Like `number` calls of `draw`."""
+        if log is not None or sequence.id in self.former:
+            return [self.draw(sequence, values, log) for _ in range(number) if not preempted or give_way()]
+        drawn: list[int] = []
+        while len(drawn) < number:
+            taken = values.next_many(sequence, number - len(drawn))
+            drawn += taken
+            self.by_id[sequence.id], self.last, self.last_copy = taken[-1], sequence.id, None
+            if self.statement is not None:
+                self.statement.setdefault(sequence.id, []).extend(drawn[-len(taken) :])
+        return drawn
+
     def draw_again(self, *drawn: tuple[int, int]) -> None:
         """Undo the latest calls of `draw`, so that the next ones return the same (sequence id, value)."""
         for sequence_id, value in reversed(drawn):
@@ -259,16 +273,27 @@ class Sequences:
             OperationalError: 25006, the transaction is read-only.
             DataError: 2200H, the sequence is at its end.
         """
+        sequence, values, log = self._source(name, identity)
+        return self._transaction.given_values.draw(sequence, values, log)
+
+    def next_many(self, number: int, name: str, *, identity: bool = False) -> list[int]:
+        """The results of `number` calls of `next`."""
+        if not number:
+            return []
+        self.expect(number)
+        return self._transaction.given_values.draw_many(*self._source(name, identity), number)
+
+    def _source(self, name: str, identity: bool) -> tuple[Sequence, SequenceValues, SequenceLog | None]:
+        """Find and lock a sequence, and check that the transaction may take its values."""
         sequence = self._find_locked(name)
         database, transaction = self._database, self._transaction
         if transaction.is_read_only:
             self._check_writable("nextval", sequence)
         own = None if transaction.temporary is None and transaction.catalog is None else self._own(sequence)
         values, log = (database.sequences, database.sequences_through) if own is None else (own, None)
-        given = self._transaction.given_values
-        if given.current_user != SUPERUSER and not identity:
+        if not identity and transaction.given_values.current_user != SUPERUSER:
             self._require(sequence, "USAGE", "UPDATE")
-        return given.draw(sequence, values, log)
+        return sequence, values, log
 
     def expect(self, rows: int) -> None:
         """Announce that each of so many rows takes a value, so that one request can draw them all."""

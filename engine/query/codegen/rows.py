@@ -9,13 +9,13 @@ from exdbsql.engine.query.codegen.aggregates import AggregateCompiler
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, bare_columns, column_lists, column_scan
 from exdbsql.engine.query.codegen.iterators import IteratorCompiler, united
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.codegen.sequence_calls import draws, late_draws
+from exdbsql.engine.query.codegen.sequence_calls import batch_draw, batch_template, draws, late_draws
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
 from exdbsql.engine.query.codegen.top_rows import top_rows
 from exdbsql.engine.query.codegen.windows import WindowColumns
 from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
-from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.expressions import Accumulator, Column, Expr
 from exdbsql.engine.query.ir.plan import (
     Cut,
     Distinct,
@@ -32,6 +32,7 @@ from exdbsql.engine.query.ir.plan import (
     Window,
     With,
     provided_rels,
+    rewrite,
 )
 from exdbsql.engine.query.runtime.row_locks import lock_rows
 from exdbsql.schema.base.recursion import recursive
@@ -107,8 +108,15 @@ class RowsCompiler:
         early = [expr for at, expr in enumerate(plan.exprs) if at not in late]
         rows = frame.assign("unnumbered", f"[{self.tuple_of(early, frame)} {self.streams.joined(clauses)}]")
         row, compiler, positions = self.module.name("unnumbered_row"), self.streams.expressions(frame), count()
-        codes = [compiler.value(e) if at in late else f"{row}[{next(positions)}]" for at, e in enumerate(plan.exprs)]
-        return f"[({', '.join(codes)},) for {row} in txn.sequences.for_each({rows})]"
+        exprs, loop = plan.exprs, f"for {row} in txn.sequences.for_each({rows})"
+        if len(late) == 1 and (call := batch_draw(exprs[min(late)])):
+            values = self.module.fill(batch_template(call), [compiler.value(call.args[0]), f"len({rows})"])
+            number = self.module.name("number")
+            loop = f"for {row}, {number} in zip({rows}, {values})"
+            compiler = self.streams.expressions(Frame(self.module, frame.lines, frame.env, accumulator=number))
+            exprs = rewrite(exprs, lambda part: Accumulator(part.type, False) if part is call else None)
+        codes = [compiler.value(e) if at in late else f"{row}[{next(positions)}]" for at, e in enumerate(exprs)]
+        return f"[({', '.join(codes)},) {self.streams.joined([loop])}]"
 
     def _over_window(self, plan: Project, columns: WindowColumns, frame: Frame) -> str:
         lists = columns.bare(plan.exprs)

@@ -3,10 +3,11 @@
 from collections.abc import Sequence
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import Plan, used_rels, walk
 
 _FUNCTIONS: Final = ("nextval", "currval", "lastval", "setval")
+_NEXT: Final = "txn.sequences.next("
 
 
 def draws(exprs: Sequence[Expr]) -> bool:
@@ -21,9 +22,27 @@ def late_draws(exprs: Sequence[Expr]) -> set[int]:
     return set() if any(isinstance(part, Call) and part.name in _FUNCTIONS for part in walk(others)) else late
 
 
-def _always_draws(expr: Expr) -> bool:
+def batch_draw(expr: Expr) -> Call | None:
+    """The call of nextval in such a column, if it names the same sequence for all rows."""
+    call = _without_casts(expr)
+    assert isinstance(call, Call)
+    is_fixed = all(isinstance(arg, (Const, Param)) and not arg.nullable for arg in call.args)
+    return call if is_fixed and call.template.startswith(_NEXT) else None
+
+
+def batch_template(call: Call) -> str:
+    """The template of all values of a `batch_draw`. Its second argument is their number."""
+    return call.template.replace(_NEXT, "txn.sequences.next_many({1}, ")
+
+
+def _without_casts(expr: Expr) -> Expr:
     while isinstance(expr, Call) and expr.name == "cast" and len(expr.args) == 1:
         expr = expr.args[0]
+    return expr
+
+
+def _always_draws(expr: Expr) -> bool:
+    expr = _without_casts(expr)
     if not (isinstance(expr, Call) and expr.name == "nextval") or used_rels(expr.args):
         return False
     return not any(isinstance(part, Plan) for part in walk(expr.args))
