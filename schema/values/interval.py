@@ -9,7 +9,7 @@ lossless. See also :mod:`exdbsql.schema.values.interval_arithmetic` and :mod:`ex
 """
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from datetime import timedelta
 from decimal import Decimal
 from functools import total_ordering
@@ -33,7 +33,7 @@ def interval_out_of_range() -> DataError:
 
 
 @total_ordering
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, slots=True, eq=False, init=False)
 class Interval:
     """A span of time; immutable, hashable, ordered.
 
@@ -49,9 +49,12 @@ class Interval:
     days: int = 0
     microseconds: int = 0
 
-    def __post_init__(self) -> None:
-        if not (self.months in _INT32 and self.days in _INT32 and self.microseconds in _INT64):
+    def __init__(self, months: int = 0, days: int = 0, microseconds: int = 0) -> None:
+        if not (months in _INT32 and days in _INT32 and microseconds in _INT64):
             raise interval_out_of_range()
+        _set_months(self, months)
+        _set_days(self, days)
+        _set_microseconds(self, microseconds)
 
     @classmethod
     def from_timedelta(cls, span: timedelta) -> "Interval":
@@ -101,9 +104,12 @@ class Interval:
         return NotImplemented if subtracted is None else self + -subtracted
 
     def __mul__(self, factor: object) -> "Interval":
-        number = _as_number(factor)
+        number = factor if type(factor) is float else _as_number(factor)
         if number is None:
             return NotImplemented
+        if number.is_integer() and -1e15 < number < 1e15:  # no fraction passes down
+            whole = int(number)
+            return Interval(self.months * whole, self.days * whole, round(self.microseconds * number))
         months, days, microseconds = self.months * number, self.days * number, self.microseconds * number
         return _cascaded(months, days, microseconds)
 
@@ -124,6 +130,10 @@ class Interval:
         return format_interval(self)
 
 
+# The generated constructor of a frozen dataclass takes twice as long as these descriptors.
+_set_months, _set_days, _set_microseconds = (vars(Interval)[field.name].__set__ for field in fields(Interval))
+
+
 def _as_interval(value: object) -> Interval | None:
     if isinstance(value, Interval):
         return value
@@ -138,8 +148,10 @@ def _as_number(value: object) -> float | None:
 
 def _cascaded(months: float, days: float, microseconds: float) -> Interval:
     """Fractions of months and days pass down to days and microseconds (PostgreSQL's interval_mul and interval_div)."""
-    whole_months, whole_days = _whole(months, _INT32), _whole(days, _INT32)
-    days_of_month = _to_microsecond((months - whole_months) * DAYS_PER_MONTH)
+    if not (-(2**31) - 1 < months < 2**31 and -(2**31) - 1 < days < 2**31):
+        raise interval_out_of_range()
+    whole_months, whole_days = int(months), int(days)
+    days_of_month = months and _to_microsecond((months - whole_months) * DAYS_PER_MONTH)
     seconds = (days - whole_days + days_of_month - int(days_of_month)) * _SECONDS_PER_DAY
     seconds = _to_microsecond(seconds)
     if abs(seconds) >= _SECONDS_PER_DAY:
@@ -150,12 +162,6 @@ def _cascaded(months: float, days: float, microseconds: float) -> Interval:
     if not math.isfinite(total):
         raise interval_out_of_range()
     return Interval(whole_months, whole_days + int(days_of_month), round(total))
-
-
-def _whole(number: float, allowed: range) -> int:
-    if not math.isfinite(number) or int(number) not in allowed:
-        raise interval_out_of_range()
-    return int(number)
 
 
 def _to_microsecond(seconds: float) -> float:

@@ -28,36 +28,35 @@ from exdbsql.schema.values.session_zone import (
 _MICROSECOND: Final = timedelta(microseconds=1)
 
 
-def add_interval(moment: date | datetime, interval: Interval) -> datetime:
-    """``moment + interval``: a timestamp, aware where `moment` is; a date counts as its midnight."""
-    start = moment if isinstance(moment, datetime) else midnight(moment)
-    if isinstance(start, Infinite):
-        return start
+def add_interval(moment: date | datetime, interval: Interval, sign: int = 1) -> datetime:
+    """``moment + sign * interval``: a timestamp, aware where `moment` is; a date counts as its midnight."""
+    if type(moment) is not datetime:
+        moment = moment if isinstance(moment, datetime) else midnight(moment)
+        if isinstance(moment, Infinite):
+            return moment
+    months, days = sign * interval.months, sign * interval.days
     try:
-        if start.tzinfo is not None and date_style.current.get().zone is not None:
-            return _add_in_session_zone(start, interval)
-        shifted = _add_months(start, interval.months)
-        return shifted + timedelta(days=interval.days, microseconds=interval.microseconds)
+        if (months or days) and moment.tzinfo is not None and date_style.current.get().zone is not None:
+            moment, days = _add_in_session_zone(moment, months, days), 0
+        elif months:
+            moment = _add_months(moment, months)
+        return moment + timedelta(days, 0, sign * interval.microseconds)
     except (ValueError, OverflowError):
         raise DataError("timestamp out of range", sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW) from None
 
 
-def _add_in_session_zone(moment: datetime, interval: Interval) -> datetime:
-    if interval.months:
-        moment = with_zone(_add_months(without_zone(moment), interval.months))
-    if interval.days:
-        moment = with_zone(without_zone(moment) + timedelta(days=interval.days))
-    return moment + timedelta(microseconds=interval.microseconds)
+def _add_in_session_zone(moment: datetime, months: int, days: int) -> datetime:
+    if months:
+        moment = with_zone(_add_months(without_zone(moment), months))
+    return with_zone(without_zone(moment) + timedelta(days)) if days else moment
 
 
 def subtract_interval(moment: date | datetime, interval: Interval) -> datetime:
     """``moment - interval``."""
-    return add_interval(moment, -interval)
+    return add_interval(moment, interval, -1)
 
 
 def _add_months(moment: datetime, months: int) -> datetime:
-    if not months:
-        return moment
     years, month = divmod(moment.year * MONTHS_PER_YEAR + moment.month - 1 + months, MONTHS_PER_YEAR)
     return moment.replace(year=years, month=month + 1, day=min(moment.day, monthrange(years, month + 1)[1]))
 

@@ -84,6 +84,10 @@ def _split(text: str) -> list[tuple[str, str]]:
 
 def _parse_fields(text: str, unit: units.Unit, in_minutes: bool) -> Interval:
     total = Accumulator()
+    digits, _, word = text.partition(" ")
+    if len(digits) < 10 and digits.isdigit() and text.isascii() and word.isalpha() and (only := units.unit_named(word)):
+        total.add(only, int(digits), 0.0)  # what ``(n || ' days')::interval`` gives for each row
+        return total.interval()
     backwards = False
     seen: set[str] = set()
     for kind, field in reversed(_split(text)):

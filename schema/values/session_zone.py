@@ -17,6 +17,7 @@ from exdbsql.schema.values.time_zones import find_zone, iana_names, localized
 T = TypeVar("T")
 
 _UTC_NAMES: Final = {name.lower(): name for name in ("UTC", "GMT", "Etc/UTC", "Etc/GMT")}
+_combine: Final = datetime.combine
 _HOURS: Final = re.compile(r"[+-]?\d{1,2}(\.\d*)?", re.ASCII)
 
 
@@ -59,7 +60,11 @@ def converted(moment: datetime, zone: tzinfo) -> datetime:
     try:
         return moment.astimezone(zone)
     except OverflowError:
-        raise DataError("timestamp out of range", sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW) from None
+        raise _out_of_range() from None
+
+
+def _out_of_range() -> DataError:
+    return DataError("timestamp out of range", sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW)
 
 
 def in_session_zone(moment: datetime) -> datetime:
@@ -76,18 +81,33 @@ def displayed(moment: datetime) -> datetime:
         return moment
 
 
+def local_time(moment: datetime, zone: tzinfo) -> datetime:
+    """The timestamp that the clocks of a zone show at a moment."""
+    try:
+        local = moment.astimezone(zone)
+    except OverflowError:
+        raise _out_of_range() from None
+    if type(local) is datetime and not local.fold:
+        return _combine(local, local.time())  # faster than replace
+    return local.replace(tzinfo=None, fold=0)
+
+
+def moment_of(local: datetime, zone: tzinfo) -> datetime:
+    """The timestamptz at which the clocks of a zone show a time."""
+    return converted(localized(local, zone), UTC)
+
+
 def without_zone(moment: datetime) -> datetime:
     """The local time of a timestamptz."""
-    local = in_session_zone(moment)
-    if type(local) is datetime and not local.fold:
-        return datetime.combine(local, local.time())  # faster than replace
-    return local.replace(tzinfo=None, fold=0)
+    return moment if moment.tzinfo is None else local_time(moment, current.get().zone or moment.tzinfo)
 
 
 def with_zone(local: datetime) -> datetime:
     """The timestamptz of a local time."""
     zone = current.get().zone
-    return local.replace(tzinfo=UTC) if zone is None else converted(localized(local, zone), UTC)
+    if zone is not None:
+        return moment_of(local, zone)
+    return _combine(local, local.time(), UTC) if type(local) is datetime else local.replace(tzinfo=UTC)
 
 
 def in_utc(work: Callable[..., T], *arguments: Any) -> T:

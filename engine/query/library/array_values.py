@@ -43,14 +43,12 @@ def array_of_rows(rows: Sequence[tuple[Any, ...]]) -> Array:
 
 def element_at(array: Array, *indexes: int | None) -> Any:
     """``array[i][j]``; NULL outside, and where the dimensions differ."""
-    if array is None or None in indexes or len(indexes) != len(array.dimensions):
-        return None
     found: Any = array
     for index in indexes:
-        if not 1 <= index <= len(found):  # type: ignore[operator]  # no index is None here
+        if type(found) is not Array or index is None or not 1 <= index <= len(elements := found.elements):
             return None
-        found = found[index - 1]  # type: ignore[operator]  # no index is None here
-    return found
+        found = elements[index - 1]
+    return None if type(found) is Array else found
 
 
 def sliced(array: Array, *bounds: tuple[int | None, int | None] | None) -> Array | None:

@@ -7,21 +7,24 @@ import math
 from decimal import ROUND_HALF_EVEN, Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.runtime.datetimes import date_trunc, unit_name
+from exdbsql.engine.query.runtime.datetimes import truncated_in_zone, unit_name
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import EXACT
+from exdbsql.schema.base.overrides import Overrides, active_overrides
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values import interval_arithmetic as arithmetic
 from exdbsql.schema.values.infinity import INFINITE_TIMESTAMPTZ, Infinite, midnight
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval, interval_out_of_range
 from exdbsql.schema.values.session_zone import (
-    converted,
     in_session_zone,
+    local_time,
+    moment_of,
     with_zone,
     without_zone,
 )
-from exdbsql.schema.values.time_zones import localized, named_zone, offset_zone
+from exdbsql.schema.values.time_zones import named_zone, offset_zone
 
 UTC: Final = datetime.UTC
 _OVERFLOW: Final = sqlstate.DATETIME_FIELD_OVERFLOW
@@ -162,7 +165,7 @@ def make_timestamptz(*parts: Any) -> datetime.datetime:
     name = parts[6]
     if name[:1].isdigit():
         raise DataError(f'numeric time zone "{name}" must begin with "+" or "-"', sqlstate=_INVALID)
-    return converted(localized(made, offset_zone(name) or named_zone(name)), UTC)
+    return moment_of(made, offset_zone(name) or named_zone(name))
 
 
 def to_timestamp(seconds: float) -> datetime.datetime:
@@ -194,23 +197,25 @@ def date_bin(stride: Interval, value: datetime.datetime, origin: datetime.dateti
 
 def at_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamp AT TIME ZONE zone``: when the clocks there showed it; of two such moments the second, in standard time."""
-    return converted(localized(value, named_zone(zone)), UTC)
+    return moment_of(value, _zone(zone, active_overrides()))
 
 
 def in_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamptz AT TIME ZONE zone``: what the clocks there showed."""
-    return converted(value, named_zone(zone)).replace(tzinfo=None, fold=0)
+    return local_time(value, _zone(zone, active_overrides()))
+
+
+@text_cache(256)
+def _zone(name: str, overrides: Overrides | None) -> datetime.tzinfo:
+    """`named_zone` for each row of a query. The active `overrides` are part of the cache key."""
+    return named_zone(name)
 
 
 def trunc_in_zone(unit: str, value: datetime.datetime, zone: str) -> datetime.datetime:
-    """``date_trunc`` in a zone. Units below a day keep the value's offset, which matters in a repeated hour."""
+    """``date_trunc`` in a zone."""
     if isinstance(value, Infinite):
         return value
-    local = in_zone(zone, value)
-    truncated = date_trunc(unit, local)
-    if unit_name(unit) in ("microsecond", "millisecond", "second", "minute", "hour"):
-        return value - (local - truncated)
-    return at_zone(zone, truncated)
+    return truncated_in_zone(unit_name(unit), value, _zone(zone, active_overrides()))
 
 
 def at_offset(offset: Interval, value: datetime.datetime) -> datetime.datetime:

@@ -26,6 +26,7 @@ WIDE_CONTEXT: Final = new_context(prec=600_000, Emax=600_000, Emin=-600_000)
 """For exact intermediate results beyond the range of numeric."""
 
 _MAX_INTEGER_DIGITS: Final = 30
+_STEPS: Final = {digits: Decimal((0, (1,), -digits)) for digits in range(20)}
 
 INT_LIMITS: Final = {"smallint": 2**15 - 1, "integer": 2**31 - 1, "bigint": 2**63 - 1}
 MAX_SCALE: Final = 1000
@@ -85,29 +86,32 @@ def _weight(x: Decimal) -> tuple[int, int]:
     """Weight and first digit of `x` in base 10000, as PostgreSQL stores it."""
     if not x:
         return 0, 0
-    exponent = x.adjusted()
-    weight = exponent // 4
-    first = int(x.copy_abs().scaleb(-weight * 4, EXACT).to_integral_value(ROUND_DOWN))
-    return weight, first
+    weight = x.adjusted() // 4
+    return weight, abs(int(x.scaleb(-weight * 4, EXACT) if weight else x))
 
 
 def scale_of(x: Decimal) -> int:
     """Digits after the decimal point."""
-    exponent = x.as_tuple().exponent
-    return max(0, -exponent) if isinstance(exponent, int) else 0
+    if not x.is_finite():
+        return 0
+    exponent = WIDE_CONTEXT.subtract(x, x).adjusted()  # much faster than `as_tuple`
+    return -exponent if exponent < 0 else 0
 
 
 def numeric_divide(left: int | Decimal, right: int | Decimal) -> Decimal:
     """Quotient with at least 16 significant digits, and no fewer decimals than the operands have."""
-    a, b = numeric(left), numeric(right)
+    a = left if isinstance(left, Decimal) else Decimal(left)
+    b = right if isinstance(right, Decimal) else Decimal(right)
     if not b and not a.is_nan():
         division_by_zero()
     if not a.is_finite() or not b.is_finite():
         return special_quotient(a, b)
     (weight_a, first_a), (weight_b, first_b) = _weight(a), _weight(b)
-    quotient_weight = weight_a - weight_b - (1 if first_a <= first_b else 0)
-    scale = min(max(16 - quotient_weight * 4, scale_of(a), scale_of(b), 0), MAX_SCALE)
     wide = WIDE_CONTEXT
+    least_exponent = wide.add(wide.subtract(a, a), wide.subtract(b, b)).adjusted()
+    scale = 16 - (weight_a - weight_b - (first_a <= first_b)) * 4
+    if scale < -least_exponent or not 0 <= scale <= MAX_SCALE:
+        scale = min(max(scale, -least_exponent, 0), MAX_SCALE)
     tenths = wide.divide_int(a.scaleb(scale + 1, wide), b)
     return tenths.scaleb(-1, wide).to_integral_value(ROUND_HALF_UP, wide).scaleb(-scale, NUMERIC_CONTEXT)
 
@@ -154,9 +158,11 @@ def numeric_ceil(x: int | Decimal) -> Decimal:
 
 
 def _quantized(x: int | Decimal, digits: int, rounding: str) -> Decimal:
-    value = numeric(x)
+    value = x if isinstance(x, Decimal) else Decimal(x)
     if not value.is_finite():
         return value
+    if digits in _STEPS:
+        return NUMERIC_CONTEXT.plus(value.quantize(_STEPS[digits], rounding, WIDE_CONTEXT))
     digits = max(-NUMERIC_MAX_EXPONENT - 2, min(digits, -NUMERIC_MIN_EXPONENT))
     with localcontext(WIDE_CONTEXT):
         cut = value.quantize(Decimal(1).scaleb(-digits), rounding)
@@ -207,6 +213,8 @@ def numeric_to_int(x: Decimal) -> int:
 
 def float_to_numeric(x: float) -> Decimal:
     """`x` with 15 significant digits."""
+    if -1e14 < x < 1e14:  # the text has no positive exponent
+        return Decimal(f"{x:.15g}")
     return without_exponent(Decimal(f"{x:.15g}")) if math.isfinite(x) else special(Decimal(str(x)))
 
 

@@ -1,8 +1,11 @@
 """Date and time field extraction, truncation and the statement clock."""
 
 import datetime
+from collections.abc import Callable
 from decimal import Decimal
 from fractions import Fraction
+from functools import lru_cache
+from operator import attrgetter
 from typing import Any, Final
 
 from exdbsql.schema.base.caches import text_cache
@@ -13,6 +16,8 @@ from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.interval_units import unit_named
 from exdbsql.schema.values.session_zone import (
     in_session_zone,
+    local_time,
+    moment_of,
     with_zone,
     without_zone,
 )
@@ -20,14 +25,24 @@ from exdbsql.schema.values.special_numbers import special
 
 UTC: Final = datetime.UTC
 _EPOCH: Final = datetime.datetime(1970, 1, 1)
-_TRUNCATED: Final = {
-    "second": {"microsecond": 0},
-    "minute": {"second": 0, "microsecond": 0},
-    "hour": {"minute": 0, "second": 0, "microsecond": 0},
-    "day": {"hour": 0, "minute": 0, "second": 0, "microsecond": 0},
-    "month": {"day": 1, "hour": 0, "minute": 0, "second": 0, "microsecond": 0},
-    "year": {"month": 1, "day": 1, "hour": 0, "minute": 0, "second": 0, "microsecond": 0},
+_Moment: Final = datetime.datetime
+_DAYS: Final = [datetime.timedelta(days) for days in range(7)]
+_TRUNCATIONS: Final[dict[str, Callable[[datetime.datetime], datetime.datetime]]] = {
+    "microsecond": lambda v: v,
+    "millisecond": lambda v: v.replace(microsecond=v.microsecond // 1000 * 1000),
+    "second": lambda v: _Moment(v.year, v.month, v.day, v.hour, v.minute, v.second, 0, v.tzinfo),
+    "minute": lambda v: _Moment(v.year, v.month, v.day, v.hour, v.minute, 0, 0, v.tzinfo),
+    "hour": lambda v: _Moment(v.year, v.month, v.day, v.hour, 0, 0, 0, v.tzinfo),
+    "day": lambda v: _Moment(v.year, v.month, v.day, 0, 0, 0, 0, v.tzinfo),
+    "week": lambda v: _Moment(v.year, v.month, v.day, 0, 0, 0, 0, v.tzinfo) - _DAYS[v.weekday()],
+    "month": lambda v: _Moment(v.year, v.month, 1, 0, 0, 0, 0, v.tzinfo),
+    "quarter": lambda v: _Moment(v.year, (v.month - 1) // 3 * 3 + 1, 1, 0, 0, 0, 0, v.tzinfo),
+    "year": lambda v: _Moment(v.year, 1, 1, 0, 0, 0, 0, v.tzinfo),
+    "decade": lambda v: _new_year(v.year // 10 * 10, v),
+    "century": lambda v: _new_year((v.year - 1) // 100 * 100 + 1, v),
+    "millennium": lambda v: _new_year((v.year - 1) // 1000 * 1000 + 1, v),
 }
+"""By unit, the truncation of a finite value. The constructor takes a third of the time of `datetime.replace`."""
 
 
 def now() -> datetime.datetime:
@@ -65,14 +80,17 @@ def unit_name(word: str) -> str:
 
 def date_part(field: str, value: Any) -> Decimal | None:
     """One field of a date, time or timestamp, as EXTRACT gives it."""
-    field = unit_name(field)
+    if field not in _FIELDS:
+        field = unit_name(field)
+    if type(value) is _Moment and field in _WHOLE_FIELDS:
+        return _numeric(_WHOLE_FIELDS[field](value if value.tzinfo is None else in_session_zone(value)))
     if isinstance(value, datetime.time):
         moment, allowed = datetime.datetime.combine(_EPOCH, value), _TIME_FIELDS
     elif isinstance(value, datetime.datetime):
-        moment, allowed = value, _DATE_FIELDS | _TIME_FIELDS
+        moment, allowed = value, _FIELDS
     else:
-        moment, allowed = midnight(value), _DATE_FIELDS | {"epoch"}
-    if field not in _DATE_FIELDS | _TIME_FIELDS:
+        moment, allowed = midnight(value), _DATE_FIELDS
+    if field not in _FIELDS:
         raise DataError(f'unit "{field}" not recognized for this type', sqlstate="22023")
     if field not in allowed:
         raise NotSupportedError(f'unit "{field}" is not supported for this type')
@@ -80,7 +98,9 @@ def date_part(field: str, value: Any) -> Decimal | None:
         return special(Decimal(value.isoformat())) if field in _MONOTONIC_FIELDS else None
     if moment.tzinfo is not None and field != "epoch":
         moment = in_session_zone(moment)
-    return _field(field, moment, isinstance(value, datetime.datetime | datetime.time))
+    if field in _WHOLE_FIELDS:
+        return _numeric(_WHOLE_FIELDS[field](moment))
+    return _field(field, moment, allowed is not _DATE_FIELDS)
 
 
 def float_date_part(field: str, value: Any) -> float | None:
@@ -95,6 +115,23 @@ _DATE_FIELDS: Final = {"year", "month", "day", "dow", "isodow", "doy", "week", "
     *("century", "decade", "millennium", "julian", "timezone", "timezone_hour", "timezone_minute"),
     "epoch",
 }
+_FIELDS: Final = _DATE_FIELDS | _TIME_FIELDS
+_WHOLE_FIELDS: Final[dict[str, Callable[[datetime.datetime], int]]] = {
+    **{field: attrgetter(field) for field in ("year", "month", "day", "hour", "minute")},
+    "dow": lambda v: v.isoweekday() % 7,
+    "isodow": _Moment.isoweekday,
+    "doy": lambda v: v.timetuple().tm_yday,
+    "week": lambda v: v.isocalendar().week,
+    "isoyear": lambda v: v.isocalendar().year,
+    "quarter": lambda v: (v.month + 2) // 3,
+    "decade": lambda v: v.year // 10,
+    "century": lambda v: (v.year + 99) // 100,
+    "millennium": lambda v: (v.year + 999) // 1000,
+}
+"""The fields whose values are integers from 0 to 9999."""
+
+_numeric: Final = lru_cache(None)(Decimal)
+"""Shares these values, so that grouping computes the hash of each only once."""
 
 
 def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
@@ -103,22 +140,6 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
             return Decimal(moment.second * 1_000_000 + moment.microsecond).scaleb(-6, EXACT)
         case "millisecond":
             return Decimal(moment.second * 1_000_000 + moment.microsecond).scaleb(-3, EXACT)
-        case "microsecond":
-            return Decimal(moment.second * 1_000_000 + moment.microsecond)
-        case "dow":
-            return Decimal(moment.isoweekday() % 7)
-        case "isodow":
-            return Decimal(moment.isoweekday())
-        case "doy":
-            return Decimal(moment.timetuple().tm_yday)
-        case "week":
-            return Decimal(moment.isocalendar().week)
-        case "isoyear":
-            return Decimal(moment.isocalendar().year)
-        case "quarter":
-            return Decimal((moment.month + 2) // 3)
-        case "millennium":
-            return Decimal((moment.year + 999) // 1000)
         case "julian":
             day = moment.toordinal() + 1721425
             elapsed = ((moment.hour * 60 + moment.minute) * 60 + moment.second) * 1_000_000 + moment.microsecond
@@ -131,44 +152,38 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
             hours = int(seconds / 3600)
             parts = {"timezone": seconds, "timezone_hour": hours, "timezone_minute": int(seconds / 60) - 60 * hours}
             return Decimal(parts[field])
-        case "century":
-            return Decimal((moment.year + 99) // 100)
-        case "decade":
-            return Decimal(moment.year // 10)
         case "epoch":
             span = (moment if moment.tzinfo is None else moment.replace(tzinfo=None)) - _EPOCH
             microseconds = (span.days * 86400 + span.seconds) * 1_000_000 + span.microseconds
             return Decimal(microseconds).scaleb(-6, EXACT) if has_time else Decimal(microseconds // 1_000_000)
-    return Decimal(int(getattr(moment, field)))
+    return Decimal(moment.second * 1_000_000 + moment.microsecond)
 
 
 def date_trunc(unit: str, value: datetime.datetime) -> datetime.datetime:
     """A timestamp cut to a unit."""
-    unit = unit_name(unit)
-    if value.tzinfo is not None and date_style.current.get().zone is not None and not isinstance(value, Infinite):
-        local = without_zone(value)
-        truncated = date_trunc(unit, local)
-        return value - (local - truncated) if unit in _TIME_FIELDS else with_zone(truncated)
-    if unit == "week":
-        monday = value - datetime.timedelta(days=value.weekday())
-        return monday.replace(hour=0, minute=0, second=0, microsecond=0)
-    spans = {"decade": (10, 0), "century": (100, 1), "millennium": (1000, 1)}
-    if unit in spans:
-        size, first = spans[unit]
-        year = (value.year - first) // size * size + first
-        if year < 1 and not isinstance(value, Infinite):
-            raise DataError("timestamp out of range", sqlstate="22008")
-        return date_trunc("year", value).replace(year=max(1, year))
-    if unit == "quarter":
-        return date_trunc("month", value).replace(month=(value.month - 1) // 3 * 3 + 1)
-    if unit == "millisecond":
-        return value.replace(microsecond=value.microsecond // 1000 * 1000)
-    if unit == "microsecond":
-        return value
-    if unit not in _TRUNCATED:
+    if unit not in _TRUNCATIONS and (unit := unit_name(unit)) not in _TRUNCATIONS:
         raise DataError(f'unit "{unit}" not recognized for this type', sqlstate="22023")
-    changed: Any = _TRUNCATED[unit]
-    return value.replace(**changed)
+    if type(value) is not _Moment and isinstance(value, Infinite):
+        return value
+    if value.tzinfo is None or (zone := date_style.current.get().zone) is None:
+        return _TRUNCATIONS[unit](value)
+    return truncated_in_zone(unit, value, zone)
+
+
+def truncated_in_zone(unit: str, value: datetime.datetime, zone: datetime.tzinfo) -> datetime.datetime:
+    """A finite timestamptz cut in a zone. Units below a day keep its offset, which matters in a repeated hour."""
+    local = local_time(value, zone)
+    truncated = date_trunc(unit, local)
+    return value - (local - truncated) if unit in _TIME_FIELDS else _period_start(truncated, zone)
+
+
+_period_start: Final = lru_cache(4096)(moment_of)
+
+
+def _new_year(year: int, value: datetime.datetime) -> datetime.datetime:
+    if year < 1:
+        raise DataError("timestamp out of range", sqlstate="22008")
+    return _Moment(year, 1, 1, tzinfo=value.tzinfo)
 
 
 def make_date(year: int, month: int, day: int) -> datetime.date:
