@@ -159,7 +159,8 @@ class _Printer:
             case Aggregate():
                 if plan.scalar:
                     return "Aggregate", [], [plan.child]
-                return "HashAggregate", [f"Group Key: {', '.join(map(show, plan.keys))}"], [plan.child]
+                name = "GroupAggregate" if plan.per_row else "HashAggregate"
+                return name, [f"Group Key: {', '.join(map(show, plan.keys))}"], [plan.child]
             case FunctionScan():
                 return f"Function Scan on {plan.alias}", [], []
             case ProjectSet():

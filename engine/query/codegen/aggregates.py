@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan, enter
@@ -13,8 +14,18 @@ from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, OrderColumn, Scan, SortKey, walk
+from exdbsql.engine.query.ir.plan import (
+    Aggregate,
+    AggregateCall,
+    OrderColumn,
+    Scan,
+    SortKey,
+    provided_rels,
+    used_rels,
+    walk,
+)
 from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.rules.index_order import leading_scan
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -30,10 +41,12 @@ class AggregateCompiler:
         self.streams = streams
 
     def rows(self, plan: Aggregate, frame: Frame) -> str:
-        """Source of the list of groups: tuples of the keys and the aggregates."""
+        """Source of the groups: tuples of the keys and the aggregates. They are a list, unless `per_row` is set."""
         if not plan.keys and not plan.calls:  # The one group does not depend on the rows.
             return "[()]"
         inner = Frame(self.module, frame.lines, dict(frame.env))
+        if plan.per_row:
+            return self._per_row(plan, frame, inner)
         count = None
         if is_row_count(plan):
             count = f"{self.module.reader}.count({self.module.store(plan.child.table)})"  # type: ignore[attr-defined]  # a Scan
@@ -56,13 +69,44 @@ class AggregateCompiler:
             if not plan.keys and (not found.scan.filters or _only_argument(plan.calls) is None):
                 return ColumnTotals(self, found, inner).rows(plan)
             clauses, pattern = self._column_stream(plan, found, inner)
-        member = f"({pattern})" if "," in pattern else pattern if pattern != "_" else "None"
+        return self._grouped(plan, clauses, pattern, frame, inner)
+
+    def _per_row(self, plan: Aggregate, frame: Frame, inner: Frame) -> str:
+        """The call of a generator that groups the rows of the join for one row of the leading scan at a time."""
+        scan = leading_scan(plan.child)
+        assert scan is not None
+        clauses = self.streams.stream(plan.child, inner)
+        row = next(at for at, clause in enumerate(clauses) if clause.startswith(f"for {inner.env[scan.rel]} in "))
+        filters = list(takewhile(lambda clause: clause.startswith("if "), clauses[row + 1 :]))
+        head, rest = with_yield_points(clauses[: row + 1]), clauses[row + 1 + len(filters) :]
+        if filters:
+            head.append("if " + " and ".join(f"({clause.removeprefix('if ')})" for clause in filters))
+        others = provided_rels(plan.child) - {scan.rel}
+        pattern = ", ".join(inner.env[rel] for rel in sorted(others)) or "_"
+        body = Frame(self.module, [], inner.env)
+        if used_rels(plan.keys) & others:
+            body.add(f"yield from {self._grouped(plan, rest, pattern, body, body)}")
+        else:
+            member, pattern = self._member(plan, pattern, body)
+            members = body.assign("members", f"[{member} {self.streams.joined(rest)}]")
+            values = [*map(self.streams.expressions(body).value, plan.keys)]
+            values += [self._of_group(call, members, pattern, body) for call in plan.calls]
+            body.lines += [f"if {members}:", f"    yield ({', '.join(values)},)"]
+        name = self.module.name("groups")
+        frame.define(name, [], Frame(self.module, nested_loops(head, body.lines)), "None")
+        return f"{name}()"
+
+    def _member(self, plan: Aggregate, pattern: str, inner: Frame) -> tuple[str, str]:
+        """Source of what a group keeps of a row, and the loop target that unpacks it."""
         bare = _only_argument(plan.calls)
         if bare is not None:
-            member = self.streams.expressions(inner).value(bare)
-            pattern = self.module.name("value")
-        elif all(map(_is_plain_count, plan.calls)):
-            member, pattern = "None", "_"
+            return self.streams.expressions(inner).value(bare), self.module.name("value")
+        if pattern == "_" or all(map(_is_plain_count, plan.calls)):
+            return "None", "_"
+        return f"({pattern})" if "," in pattern else pattern, pattern
+
+    def _grouped(self, plan: Aggregate, clauses: list[str], pattern: str, frame: Frame, inner: Frame) -> str:
+        member, pattern = self._member(plan, pattern, inner)
         if not plan.keys:
             return self._one_group(plan, clauses, member, pattern, inner)
         groups = self.module.name("groups")
@@ -74,7 +118,7 @@ class AggregateCompiler:
             return self._counted(plan, clauses, inner)
         if (
             len(plan.calls) == 1
-            and bare is not None
+            and _only_argument(plan.calls) is not None
             and _is_whole_numeric_sum(plan.calls[0])
             and len(clauses) <= MOST_LOOPS
         ):

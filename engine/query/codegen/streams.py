@@ -72,7 +72,8 @@ class StreamCompiler:
             case Join():
                 return self._join(plan, frame, once)
             case Aggregate():
-                self.scans.ignore_order(plan.child)
+                if not plan.per_row:
+                    self.scans.ignore_order(plan.child)
                 rows = self.rows.aggregates.rows(plan, frame)
                 return [f"for {self.variable(plan.rel, 'group', frame)} in {rows}"]
             case Derived():

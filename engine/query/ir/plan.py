@@ -266,13 +266,17 @@ class AggregateCall:
 
 @dataclass(frozen=True, slots=True)
 class Aggregate(Plan):
-    """Groups of `child`: relation `rel` with the keys first, then one column for each call; `scalar`: one group always."""
+    """Groups of `child`: relation `rel` with the keys first, then one column for each call; `scalar`: one group always.
+
+    With `per_row`, no group spans two rows of the child's leading scan. The groups then follow that scan on demand.
+    """
 
     rel: int
     child: Plan
     keys: tuple[Expr, ...]
     calls: tuple[AggregateCall, ...]
     scalar: bool
+    per_row: bool = False
 
 
 @dataclass(frozen=True, slots=True)

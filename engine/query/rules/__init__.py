@@ -12,6 +12,7 @@ from exdbsql.engine.query.ir.plan import Plan
 from exdbsql.engine.query.rules import (
     access_paths,
     common_conditions,
+    exists_limits,
     hashed_exists,
     in_subqueries,
     index_order,
@@ -27,6 +28,7 @@ from exdbsql.engine.query.rules.common import Rule, Statistics
 RULES: Final[tuple[Rule, ...]] = (
     common_conditions.apply,
     value_lists.apply,
+    exists_limits.apply,
     in_subqueries.apply,
     pushdown.apply,
     locking_subqueries.apply,

@@ -2,7 +2,10 @@
 
 The outermost table of a join determines the order. After the key parts that equalities fix, the index must match the
 sort keys in sequence. Directions must all agree or all be reversed, and any NULLs must be at the same end. Sort keys of
-the same table after a unique key are ignored. Sort keys of joined tables are not.
+the same table after a unique key are ignored. Sort keys of joined tables are not. Under a LIMIT, the table of the first
+sort key becomes the outermost one if that costs less.
+
+Groups whose keys include a unique key of the outermost table are computed one at a time, and keep that table's order.
 
 ``min`` and ``max`` of a column also read the first row of such an order.
 """
@@ -12,7 +15,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Const, Expr, ScalarSubquery
+from exdbsql.engine.query.ir.expressions import Column, Const, Expr, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Cut,
@@ -31,10 +34,12 @@ from exdbsql.engine.query.ir.plan import (
     Scan,
     SeekAccess,
     Sort,
+    provided_rels,
+    rewrite,
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import is_volatile
+from exdbsql.engine.query.ir.volatility import gives_the_same, is_volatile
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.access_paths import SOME_ROWS, best_path
 from exdbsql.engine.query.rules.candidate_indexes import (
@@ -45,8 +50,9 @@ from exdbsql.engine.query.rules.candidate_indexes import (
     share_held,
 )
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.engine.query.rules.estimates import estimate
+from exdbsql.engine.query.rules.estimates import covers_unique_key, estimate, scans_by_rel
 from exdbsql.engine.query.rules.index_conditions import Bounds, Conditions, is_null_value
+from exdbsql.engine.query.rules.join_order import led_by
 from exdbsql.schema.types.sql_types import BIGINT
 
 SORT_ROW: Final = 25.0
@@ -61,15 +67,17 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
         match node:
             case Limit(child=Sort(child=Project() as project, keys=keys)):
                 return _limit_by_index(node, project, keys, statistics)
-            case Limit(child=Project(child=Join() as join) as project) if node.limit is not None:
+            case Limit(child=Project(child=Join() | Aggregate(per_row=True) as stream) as project, limit=Expr()):
                 wanted = _wanted(node, statistics)
-                return replace(node, child=replace(project, child=_with_leading(join, None, wanted, statistics)))
+                return replace(node, child=replace(project, child=_with_leading(stream, None, wanted, statistics)))
             case Cut(child=Limit(child=Project() as project, locks=()) as limit, visible=visible):
                 return replace(limit, child=_narrowed(project, visible))
             case Cut(child=Project() as project, visible=visible):
                 return _narrowed(project, visible)
             case Aggregate(keys=(), scalar=True, child=Scan()):
                 return _extremes(node, statistics) or node
+            case Aggregate(keys=keys, child=Join() | Filter()) if len(used_rels(keys)) == 1:
+                return _per_row(node, statistics) or node
         return node
 
     if not any(isinstance(node, (Sort, Aggregate, Limit)) for node in walk(plan)):
@@ -134,10 +142,14 @@ def _ordered(
     with_ties: bool = False,
 ) -> Project | None:
     """The projection with its rows in order, where an index gives the order and that costs less than sorting."""
-    scan = leading_scan(project.child)
+    if wanted is not None and isinstance(_unfiltered(project.child), Aggregate):
+        return _ordered_groups(project, keys, wanted, statistics, with_ties=with_ties)
+    order = [(project.exprs[key.index], key) for key in keys]
+    scan = leading = leading_scan(project.child)
+    if wanted is not None and leading is not None:
+        scan = _first_sorted_scan(project.child, order) or leading
     if scan is None or scan.access is not None or scan.keyed:
         return None
-    order = [(project.exprs[key.index], key) for key in keys]
     best: tuple[float, RangeAccess, frozenset[Expr]] | None = None
     conditions = Conditions.of(scan, statistics)
     for candidate in candidate_indexes(scan, statistics, scan.filters):
@@ -150,12 +162,69 @@ def _ordered(
                 cost += ties * (join_costs.SEEK_ROW + SORT_ROW)
             if best is None or cost < best[0]:
                 best = (cost, *found)
-    if best is None or best[0] >= _cost_of_sorting(scan, project.child, conditions, wanted, statistics):
+    if best is None:
         return None
-    _, access, ensured = best
-    filters = tuple(f for f in scan.filters if f not in ensured)
-    new = replace(scan, access=access, filters=filters)
-    return replace(project, child=_with_leading(project.child, new, wanted, statistics))
+    cost, access, ensured = best
+    stream = project.child
+    if scan is leading:
+        if cost >= _cost_of_sorting(scan, stream, conditions, wanted, statistics):
+            return None
+    else:
+        assert wanted is not None
+        rows = estimate(stream, statistics)
+        led = led_by(stream, scan.rel, wanted / rows, statistics) if rows > wanted and gives_the_same(stream) else None
+        if led is None or cost >= led[1] + rows * TOP_ROW:
+            return None
+        stream = led[0]
+        scan = leading_scan(stream) or scan
+    new = replace(scan, access=access, filters=tuple(f for f in scan.filters if f not in ensured))
+    return replace(project, child=_with_leading(stream, new, wanted, statistics))
+
+
+def _first_sorted_scan(stream: Plan, order: list[tuple[Expr, OrderColumn]]) -> Scan | None:
+    """The scan of a join that the first sort key reads."""
+    if isinstance(stream, Scan):
+        return stream
+    rels = used_rels(order[0][0]) & provided_rels(stream)
+    return scans_by_rel(stream).get(min(rels)) if len(rels) == 1 else None
+
+
+def _unfiltered(plan: Plan) -> Plan:
+    return plan.child if isinstance(plan, Filter) else plan
+
+
+def _ordered_groups(
+    project: Project, keys: tuple[OrderColumn, ...], wanted: float, statistics: Statistics, *, with_ties: bool
+) -> Project | None:
+    """Like `_ordered`, for a projection of groups, with or without HAVING."""
+    groups = _unfiltered(project.child)
+    assert isinstance(groups, Aggregate)
+
+    def ungrouped(expr: Expr) -> Expr | None:
+        is_key = isinstance(expr, Column) and expr.rel == groups.rel and expr.index < len(groups.keys)
+        return groups.keys[expr.index] if is_key and isinstance(expr, Column) else None
+
+    rows = replace(project, child=groups.child, exprs=rewrite(project.exprs, ungrouped))
+    scan = _first_sorted_scan(groups.child, [(rows.exprs[keys[0].index], keys[0])])
+    if scan is None or not _has_one_row_a_group(scan, groups, statistics):
+        return None
+    size = max(1.0, estimate(groups.child, statistics) / estimate(scan, statistics))
+    passing = estimate(project.child, statistics) / estimate(groups, statistics)
+    found = _ordered(rows, keys, wanted * size / passing, statistics, with_ties=with_ties)
+    ordered = None if found is None else _per_row(replace(groups, child=found.child), statistics)
+    if ordered is None:
+        return None
+    return replace(project, child=ordered if project.child is groups else replace(project.child, child=ordered))  # type: ignore[call-arg]  # a Filter
+
+
+def _per_row(groups: Aggregate, statistics: Statistics) -> Aggregate | None:
+    scan = leading_scan(groups.child)
+    is_possible = scan is not None and _has_one_row_a_group(scan, groups, statistics) and gives_the_same(groups)
+    return replace(groups, per_row=True) if is_possible else None
+
+
+def _has_one_row_a_group(scan: Scan, groups: Aggregate, statistics: Statistics) -> bool:
+    return covers_unique_key(scan, [key for key in groups.keys if not key.nullable], statistics)
 
 
 def leading_scan(plan: Plan) -> Scan | None:
@@ -176,6 +245,8 @@ def _with_leading(plan: Plan, scan: Scan | None, wanted: float | None, statistic
     """The stream with another leading scan (None: as it is); joins learn how many rows of their left side are wanted."""
     match plan:
         case Filter(child=child) | ProjectSet(child=child):
+            return replace(plan, child=_with_leading(child, scan, wanted, statistics))
+        case Aggregate(per_row=True, child=child):
             return replace(plan, child=_with_leading(child, scan, wanted, statistics))
         case Join(kind="inner" | "left", left=left):
             rows = 0.0 if wanted is None else wanted * max(1.0, estimate(left, statistics) / estimate(plan, statistics))

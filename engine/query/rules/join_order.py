@@ -71,6 +71,45 @@ def reordered(join: Join, statistics: Statistics) -> Plan:
     return Filter(plan, later) if later else plan
 
 
+def led_by(plan: Plan, rel: int, share: float, statistics: Statistics) -> tuple[Plan, float] | None:
+    """A stream whose leading scan is that of `rel`, or None if its joins do not allow that.
+
+    The number is the cost that it saves if only a `share` of its rows is read. It ignores the cost of that scan.
+    """
+    match plan:
+        case Scan() if plan.rel == rel:
+            return plan, 0.0
+        case Filter(child=child) if found := led_by(child, rel, share, statistics):
+            return replace(plan, child=found[0]), found[1]
+        case Join(kind="left", left=left) if found := led_by(left, rel, share, statistics):
+            return replace(plan, left=found[0]), found[1]
+        case Join(kind="inner"):
+            return _inner_led_by(plan, rel, share, statistics)
+    return None
+
+
+def _inner_led_by(join: Join, rel: int, share: float, statistics: Statistics) -> tuple[Plan, float] | None:
+    relations, conditions = _flatten(join)
+    every = provided_rels(join)
+    own = next((r for r in relations if rel in provided_rels(r)), None)
+    found = None if own is None else led_by(own, rel, share, statistics)
+    if found is None or any(used_rels(r) & every for r in relations):
+        return None
+    parts = {id(r): _Part.of(r, statistics) for r in relations}
+    links = _Links(list(parts.values()), with_implied(conditions, relations), statistics)
+
+    def as_planned(node: Plan) -> _Part:
+        if id(node) in parts:
+            return parts[id(node)]
+        assert isinstance(node, Join)
+        left, right = as_planned(node.left), as_planned(node.right)
+        return links.joined(left, right, max(1.0, left.rows * right.rows * links.share(left.rels, right.rels)))
+
+    cost, first = as_planned(join).cost, parts.pop(id(own))
+    tree = _grown(_Part(found[0], first.rels, first.rows * share, 0.0), list(parts.values()), links)
+    return push(tree.plan, links.needed(tree.plan)), found[1] + cost - tree.cost
+
+
 def _flatten(plan: Plan) -> tuple[list[Plan], list[Expr]]:
     relations: list[Plan] = []
     conditions: list[Expr] = []
@@ -252,8 +291,11 @@ def _weigh(mask: int, best: dict[int, _Part], rows: dict[int, float], links: _Li
 
 def _greedy(parts: list[_Part], links: _Links) -> Plan:
     """A tree that grows by one relation at a time."""
-    remaining = sorted(parts, key=lambda p: p.rows)
-    tree = remaining.pop(0)
+    first, *remaining = sorted(parts, key=lambda p: p.rows)
+    return _grown(first, remaining, links).plan
+
+
+def _grown(tree: _Part, remaining: list[_Part], links: _Links) -> _Part:
     while remaining:
         connected = [p for p in remaining if links.between(tree.rels, p.rels)]
         chosen, rows = None, 0.0
@@ -264,4 +306,4 @@ def _greedy(parts: list[_Part], links: _Links) -> Plan:
         assert chosen is not None
         remaining.remove(chosen)
         tree = links.joined(tree, chosen, rows)
-    return tree.plan
+    return tree
