@@ -5,6 +5,7 @@ Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from uuid import UUID, uuid4
 
@@ -35,6 +36,7 @@ T = TypeVar("T")
 _UUIDS: Final = 0
 """In the place of a sequence's id, which is never 0: what gen_random_uuid gave."""
 
+_BATCH_ROWS: Final = 1000
 _NONE: Final[Iterator[Any]] = iter(())
 
 
@@ -277,10 +279,7 @@ class Sequences:
         return self._transaction.given_values.draw(sequence, values, log)
 
     def next_many(self, number: int, name: str, *, identity: bool = False) -> list[int]:
-        """The results of `number` calls of `next`."""
-        if not number:
-            return []
-        self.expect(number)
+        """The results of `number` calls of `next`, at least one."""
         return self._transaction.given_values.draw_many(*self._source(name, identity), number)
 
     def _source(self, name: str, identity: bool) -> tuple[Sequence, SequenceValues, SequenceLog | None]:
@@ -300,10 +299,13 @@ class Sequences:
         if (ordered := self._ordered) is not None:
             ordered.expect(rows)
 
-    def for_each(self, rows: list[Any]) -> list[Any]:
-        """Call `expect` for the rows, and return them."""
-        self.expect(len(rows))
-        return rows
+    def batches(self, rows: Iterator[T]) -> Iterator[list[T]]:
+        """Yield the rows in lists of a bounded length, and call `expect` before each."""
+        count = 0
+        while batch := list(islice(rows, _BATCH_ROWS)):
+            count += len(batch)
+            self.expect(count)
+            yield batch
 
     @property
     def _ordered(self) -> OrderedSource | None:

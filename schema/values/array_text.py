@@ -26,6 +26,10 @@ _TOKEN = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 _BARE_WORDS = re.compile(r'\{[^{},"\\\s]++(?:,[^{},"\\\s]++)*+\}')
+_FLAT_ELEMENT = re.compile(r'"((?:[^"\\]++|\\.)*+)"|([^{},"\\\s]++)', re.DOTALL)
+_ELEMENT: Final = r'(?:"(?:[^"\\]++|\\.)*+"|[^{},"\\\s]++)'
+_FLAT = re.compile(rf"\{{{_ELEMENT}(?:,{_ELEMENT})*+\}}", re.DOTALL)
+"""One dimension without blanks, as drivers write it."""
 _BOUNDS = re.compile(r"\s*((?:\[\s*(?:[+-]?\d{1,99}\s*:)?\s*[+-]?\d{1,99}\s*\]\s*)+)=", re.ASCII)
 _BOUND = re.compile(r"\[\s*(?:([+-]?\d+)\s*:)?\s*([+-]?\d+)\s*\]")
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
@@ -36,12 +40,22 @@ def parse_array(text: str, parse_element: Callable[[str], Any]) -> Array:
     """The array that `text` means. Raises DataError 22P02 for what is none, and what `parse_element` raises."""
     if _BARE_WORDS.fullmatch(text) and "null" not in text.lower():
         return Array.of_elements(tuple(map(parse_element, text[1:-1].split(","))))
+    if _FLAT.fullmatch(text):
+        elements = [
+            None if bare.lower() == "null" else parse_element(bare or _unescaped(quoted))
+            for quoted, bare in _FLAT_ELEMENT.findall(text)
+        ]
+        return Array.of_elements(tuple(elements))
     body, dimensions = _without_bounds(text)
     reader = _Reader(body, text, parse_element)
     made = reader.whole()
     if dimensions is not None and made.dimensions != dimensions:
         raise _malformed(text, "Specified array dimensions do not match array contents.")
     return made
+
+
+def _unescaped(text: str) -> str:
+    return "".join(_ESCAPED.split(text)) if "\\" in text else text
 
 
 def _without_bounds(text: str) -> tuple[str, tuple[int, ...] | None]:
@@ -118,9 +132,9 @@ class _Reader:
         if token["mark"] is not None:
             self._unexpected(token["mark"])
         if token["quoted"] is not None:
-            return self._parse_element(_ESCAPED.sub(r"\1", token["quoted"]))
+            return self._parse_element(_unescaped(token["quoted"]))
         plain = _trimmed(token["plain"])
-        return None if plain.lower() == "null" else self._parse_element(_ESCAPED.sub(r"\1", plain))
+        return None if plain.lower() == "null" else self._parse_element(_unescaped(plain))
 
     def _unexpected(self, what: str) -> NoReturn:
         raise _malformed(self._text, f'Unexpected "{what}".' if len(what) == 1 else f"Unexpected {what}.")

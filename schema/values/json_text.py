@@ -34,7 +34,11 @@ def ordered(members: Iterable[tuple[str, Any]]) -> dict[str, Any]:
     found = dict(members)
     if len(found) < 2:
         return found
-    return dict(sorted(found.items(), key=_member_order))
+    if not "".join(found).isascii():
+        return dict(sorted(found.items(), key=_member_order))
+    keys = sorted(found)
+    keys.sort(key=len)
+    return found if keys == [*found] else {key: found[key] for key in keys}
 
 
 def _member_order(member: tuple[str, Any]) -> tuple[int, bytes]:
@@ -96,6 +100,10 @@ _ENCODER: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False)
 _DECODER: Final = json.JSONDecoder(
     object_pairs_hook=ordered, parse_float=number_of, parse_int=whole_number, parse_constant=_refuse_constant
 )
+_SHORT_DECODER: Final = json.JSONDecoder(
+    object_pairs_hook=ordered, parse_float=number_of, parse_constant=_refuse_constant
+)
+"""For a text that is too short for an integer of `_MAX_PLAIN_DIGITS`."""
 # The type json keeps the text: what its numbers and keys mean does not matter.
 _SYNTAX: Final = json.JSONDecoder(parse_float=str, parse_int=str, parse_constant=_refuse_constant)
 
@@ -165,8 +173,9 @@ def check_text(text: str) -> str:
 
 def parse_root(text: str) -> Any:
     """The root that JSON `text` stands for. Raises DataError 22P02, 22P05, 22003, 54001."""
-    root = _load(text, _DECODER)
-    _require_depth(root, text)
+    root = _load(text, _SHORT_DECODER if len(text) < _MAX_PLAIN_DIGITS else _DECODER)
+    if len(text) > MAX_DEPTH:
+        _require_depth(root, text)
     if "\\u" in text:  # only escapes can bring in what is forbidden, or text that was no text before
         _check_strings(root)
     elif "\0" in text or not text.isascii():

@@ -17,6 +17,9 @@ from exdbsql.schema.values.time_zones import find_zone, iana_names, localized
 T = TypeVar("T")
 
 _UTC_NAMES: Final = {name.lower(): name for name in ("UTC", "GMT", "Etc/UTC", "Etc/GMT")}
+EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_LAST_DAY: Final = datetime.max.toordinal()
+_MOST_DAYS: Final = 20_000
 _combine: Final = datetime.combine
 _HOURS: Final = re.compile(r"[+-]?\d{1,2}(\.\d*)?", re.ASCII)
 
@@ -90,6 +93,24 @@ def local_time(moment: datetime, zone: tzinfo) -> datetime:
     if type(local) is datetime and not local.fold:
         return _combine(local, local.time())  # faster than replace
     return local.replace(tzinfo=None, fold=0)
+
+
+class WallClock(dict[int, datetime | None]):
+    """Speeds up `local_time` for many rows, by remembering the offset of each day in UTC.
+
+    The key is the day's ordinal. The value is the local time of `EPOCH` by that offset, or None if the offset changes.
+    """
+
+    def __init__(self, zone: tzinfo) -> None:
+        self.zone = zone
+
+    def __missing__(self, day: int) -> datetime | None:
+        if not 2 < day < _LAST_DAY - 1 or len(self) > _MOST_DAYS:
+            return None
+        start = datetime.fromordinal(day).replace(tzinfo=UTC)
+        first, last = (local_time(t, self.zone) - (t - EPOCH) for t in (start, start + timedelta(1)))
+        origin = self[day] = first if first == last else None
+        return origin
 
 
 def moment_of(local: datetime, zone: tzinfo) -> datetime:

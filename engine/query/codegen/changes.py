@@ -219,10 +219,11 @@ class ChangeCompiler:
 
     def _insert(self, change: Insert) -> str:
         store = self.module.store(change.row.table.name)
-        rows = self.frame.assign("new_rows", self.rows.rows(change.source, self.frame))
+        rows = self.frame.assign("source", self.rows.on_demand(change.source, self.frame))
         nullable = [c.nullable for c in output_columns(change.source)]
         if change.row.generated:
-            rows = self.frame.assign("complete_rows", f"[{self.completed(change.row)} for row in {rows}]")
+            rows = self.frame.assign("complete_rows", f"({self.completed(change.row)} for row in {rows})")
+        rows = self.frame.assign("new_rows", f"list({rows})")
         self._test_rows(change.row, rows, nullable)
         if change.conflict is not None:
             rows = self._write_with_conflicts(change, change.conflict, rows, store)

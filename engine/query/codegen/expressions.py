@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen import constants, deep, routine_calls
@@ -55,6 +56,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
 
 _SIMPLE: Final = re.compile(r"[A-Za-z_]\w*(\[\d+\])?|-?\d+")
+_ESCAPE: Final = "\\"
 _TO_FLOAT: Final = ("float({0})", "numeric_to_float({0})")
 _INVERSE: Final = {"==": "!=", "!=": "==", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 
@@ -201,18 +203,22 @@ class ExpressionCompiler:
             expr = missing_years.tolerating_missing_year(expr)
         if expr.template in _TO_FLOAT and isinstance(expr.args[0], Param):
             return self._hoisted_float(expr.args[0], expr.template)
+        if expr.type == NUMERIC or any(a.type == NUMERIC for a in expr.args):
+            self.module.numeric = True
+        if expr.template == "{0}" and len(expr.args) == 1 and not expr.checked:
+            return self.value(expr.args[0])
         if constants.is_constant(expr, self.frame):
             return constants.folded(
                 expr, self.frame, lambda body: ExpressionCompiler(body, self.subqueries).value(expr)
             )
-        if expr.type == NUMERIC or any(a.type == NUMERIC for a in expr.args):
-            self.module.numeric = True
         if not expr.strict:
             return self.module.fill(expr.template, [self.value(a) for a in expr.args], expr.names)
         if any(isinstance(a, Const) and a.value is None for a in expr.args) and self.module.calls_routine(expr):
             return "None"
-        if expr.name in ("LIKE", "ILIKE") and len(expr.args) == 2 and _is_fixed(expr.args[1]):
-            return self._like(expr)
+        if expr.name in ("LIKE", "ILIKE") and len(expr.args) == 2:
+            if _is_fixed(expr.args[1]):
+                return self._like(expr)
+            expr = self._with_matcher(expr)
         if expr.template == "substring({0}, {1}, {2})" and all(map(_is_fixed, expr.args[1:])):
             return self._substring(expr)
         tests, codes = self._arguments(expr)
@@ -261,13 +267,23 @@ class ExpressionCompiler:
         key = (expr.name, pattern)
         matches = self.module.hoisted.get(key)
         if matches is None:
-            escape = self.module.constant("\\")
+            escape = self.module.constant(_ESCAPE)
             made = f"like_matcher({self.value(pattern)}, {escape}, {expr.name == 'ILIKE'})"
             matches = self.module.hoisted[key] = self.module.root.assign("matches", made)
         if not text.nullable:
             return f"{matches}({self.value(text)})"
         test, code = self._tested(text)
         return f"(None if {test} is None else {matches}({code}))"
+
+    def _with_matcher(self, like: Call) -> Call:
+        """LIKE a computed pattern, such as ``upper($1)``, as the call of a matcher that constant folding makes once."""
+        text, pattern = like.args
+        if not isinstance(pattern, Call) or not constants.is_constant(pattern, self.frame):
+            return like
+        template = f"like_matcher({{0}}, {_ESCAPE!r}, {like.name == 'ILIKE'})"
+        return replace(
+            like, template="{1}({0})", args=(text, Call(None, pattern.nullable, "like", template, (pattern,)))
+        )
 
     def _substring(self, expr: Call) -> str:
         """A part of a text between places that are the same for all rows: the places are worked out once, before the loops."""

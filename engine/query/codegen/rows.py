@@ -83,6 +83,15 @@ class RowsCompiler:
                 return self._recursive(plan, frame)
         raise AssertionError(plan)
 
+    def on_demand(self, plan: Plan, frame: Frame) -> str:
+        """Source of an iterable of all output tuples, for one reader. It avoids lists of intermediate rows."""
+        if not isinstance(plan, Project) or not self.module.pipelined.stream(plan):
+            return self.rows(plan, frame)
+        clauses = self.streams.stream(plan.child, frame, once=True)
+        if clauses and (late := late_draws(plan.exprs)):
+            return f"({self._drawing_last(plan, late, clauses, frame)})"
+        return f"({self._element(plan, frame)} {self.streams.joined(clauses)})"
+
     def _project(self, plan: Project, frame: Frame) -> str:
         bare = self._bare_columns(plan)
         if bare is not None:
@@ -93,7 +102,7 @@ class RowsCompiler:
                 return self._over_window(plan, columns, frame)
         clauses = self.streams.stream(plan.child, frame)
         if clauses and (late := late_draws(plan.exprs)):
-            return self._drawing_last(plan, late, clauses, frame)
+            return f"[{self._drawing_last(plan, late, clauses, frame)}]"
         element = self._element(plan, frame)
         if len(clauses) == 1 and clauses[0].startswith(f"for {element} in "):
             source = clauses[0].removeprefix(f"for {element} in ")
@@ -104,11 +113,12 @@ class RowsCompiler:
         return f"[{element} {self.streams.joined(clauses)}]"
 
     def _drawing_last(self, plan: Project, late: set[int], clauses: list[str], frame: Frame) -> str:
-        """Compute the other columns first, so that the number of sequence values is known before one is taken."""
+        """The inside of a comprehension that computes the other columns of a batch before it takes sequence values."""
         early = [expr for at, expr in enumerate(plan.exprs) if at not in late]
-        rows = frame.assign("unnumbered", f"[{self.tuple_of(early, frame)} {self.streams.joined(clauses)}]")
+        source = frame.assign("unnumbered", f"({self.tuple_of(early, frame)} {self.streams.joined(clauses)})")
+        rows = self.module.name("batch")
         row, compiler, positions = self.module.name("unnumbered_row"), self.streams.expressions(frame), count()
-        exprs, loop = plan.exprs, f"for {row} in txn.sequences.for_each({rows})"
+        exprs, loop = plan.exprs, f"for {row} in {rows}"
         if len(late) == 1 and (call := batch_draw(exprs[min(late)])):
             values = self.module.fill(batch_template(call), [compiler.value(call.args[0]), f"len({rows})"])
             number = self.module.name("number")
@@ -116,7 +126,7 @@ class RowsCompiler:
             compiler = self.streams.expressions(Frame(self.module, frame.lines, frame.env, accumulator=number))
             exprs = rewrite(exprs, lambda part: Accumulator(part.type, False) if part is call else None)
         codes = [compiler.value(e) if at in late else f"{row}[{next(positions)}]" for at, e in enumerate(exprs)]
-        return f"[({', '.join(codes)},) {self.streams.joined([loop])}]"
+        return f"({', '.join(codes)},) for {rows} in txn.sequences.batches({source}) {loop}"
 
     def _over_window(self, plan: Project, columns: WindowColumns, frame: Frame) -> str:
         lists = columns.bare(plan.exprs)

@@ -214,6 +214,10 @@ class StreamCompiler:
         right = self._inner_loops(plan.right, frame)
         conditions = self.conditions((*self._key_conditions(plan), *plan.conditions), frame)
         pattern = self.pattern(plan.right, frame)
+        if (
+            right[1:] == [f"if {pattern} is not None"] and right[0].endswith(",)") and not conditions
+        ):  # a row by its key
+            return [f"{right[0].removesuffix(',)')} or {self._nulls(plan.right)}[0],)"]
         code = f"[{_tuple(pattern)} {' '.join(with_yield_points([*right, *conditions]))}] or {self._nulls(plan.right)}"
         parts = (plan.right, plan.conditions, plan.left_keys)
         return [f"for {pattern} in {self.iterable(code, parts, Frame(self.module, frame.lines, outer))}"]

@@ -18,6 +18,8 @@ from exdbsql.schema.values import interval_arithmetic as arithmetic
 from exdbsql.schema.values.infinity import INFINITE_TIMESTAMPTZ, Infinite, midnight
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval, interval_out_of_range
 from exdbsql.schema.values.session_zone import (
+    EPOCH,
+    WallClock,
     in_session_zone,
     local_time,
     moment_of,
@@ -197,25 +199,27 @@ def date_bin(stride: Interval, value: datetime.datetime, origin: datetime.dateti
 
 def at_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamp AT TIME ZONE zone``: when the clocks there showed it; of two such moments the second, in standard time."""
-    return moment_of(value, _zone(zone, active_overrides()))
+    return moment_of(value, _clock(zone, active_overrides()).zone)
 
 
 def in_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamptz AT TIME ZONE zone``: what the clocks there showed."""
-    return local_time(value, _zone(zone, active_overrides()))
+    clock = _clock(zone, active_overrides())
+    origin = clock[value.toordinal()] if value.tzinfo is UTC else None
+    return local_time(value, clock.zone) if origin is None else origin + (value - EPOCH)
 
 
-@text_cache(256)
-def _zone(name: str, overrides: Overrides | None) -> datetime.tzinfo:
-    """`named_zone` for each row of a query. The active `overrides` are part of the cache key."""
-    return named_zone(name)
+@text_cache(32)
+def _clock(zone: str, overrides: Overrides | None) -> WallClock:
+    """The clock of a zone. The active `overrides` are part of the cache key."""
+    return WallClock(named_zone(zone))
 
 
 def trunc_in_zone(unit: str, value: datetime.datetime, zone: str) -> datetime.datetime:
     """``date_trunc`` in a zone."""
     if isinstance(value, Infinite):
         return value
-    return truncated_in_zone(unit_name(unit), value, _zone(zone, active_overrides()))
+    return truncated_in_zone(unit_name(unit), value, _clock(zone, active_overrides()).zone)
 
 
 def at_offset(offset: Interval, value: datetime.datetime) -> datetime.datetime:

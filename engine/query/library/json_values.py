@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import date, datetime
 from decimal import Decimal
-from functools import lru_cache
 from math import isfinite
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError
@@ -30,6 +30,7 @@ from exdbsql.schema.values.session_zone import (
 from exdbsql.schema.values.typed_value import TypedValue
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
+_TEXT: Final = frozenset((str,))
 _NODES: Final = frozenset((type(None), bool, int, str))
 """The classes whose values are nodes of a document as they are."""
 
@@ -46,6 +47,8 @@ class RawJson(str):
 def node_of(value: Any) -> Any:
     """The node of a document for a SQL value; None is JSON's null."""
     if value is None or isinstance(value, (bool, int)):
+        return value
+    if type(value) is str:
         return value
     if isinstance(value, Jsonb):
         return value.root
@@ -73,7 +76,7 @@ def _object_of(record: Record) -> dict[str, Any]:
     return made
 
 
-@lru_cache(maxsize=256)
+@text_cache(256)
 def _members_in_order(names: tuple[str, ...]) -> tuple[tuple[str, int], ...]:
     return tuple(ordered((name, at) for at, name in enumerate(names)).items())
 
@@ -184,7 +187,14 @@ def json_build_object(*values: Any) -> str:
 
 def jsonb_build_object(*values: Any) -> Jsonb:
     """``jsonb_build_object(...)``."""
-    return checked_document(ordered((k, node_of(v)) for k, v in _members(values)))
+    keys = values[::2]
+    if len(values) % 2 or not _TEXT.issuperset(map(type, keys)):
+        return checked_document(ordered((k, node_of(v)) for k, v in _members(values)))
+    made = {}
+    for name, at in _members_in_order(keys):
+        value = values[2 * at + 1]
+        made[name] = value if type(value) in _NODES else node_of(value)
+    return checked_document(made)
 
 
 @overridable

@@ -26,7 +26,10 @@ WIDE_CONTEXT: Final = new_context(prec=600_000, Emax=600_000, Emin=-600_000)
 """For exact intermediate results beyond the range of numeric."""
 
 _MAX_INTEGER_DIGITS: Final = 30
-_STEPS: Final = {digits: Decimal((0, (1,), -digits)) for digits in range(20)}
+_STEPS: Final = {digits: Decimal((0, (1,), -digits)) for digits in range(33)}
+_ZERO: Final = Decimal(0)
+_SHORT: Final = new_context(prec=38, rounding=ROUND_DOWN, Emax=600_000, Emin=-600_000)
+"""A quotient that is cut to these digits rounds to fewer as the exact one does."""
 
 INT_LIMITS: Final = {"smallint": 2**15 - 1, "integer": 2**31 - 1, "bigint": 2**63 - 1}
 MAX_SCALE: Final = 1000
@@ -108,10 +111,12 @@ def numeric_divide(left: int | Decimal, right: int | Decimal) -> Decimal:
         return special_quotient(a, b)
     (weight_a, first_a), (weight_b, first_b) = _weight(a), _weight(b)
     wide = WIDE_CONTEXT
-    least_exponent = wide.add(wide.subtract(a, a), wide.subtract(b, b)).adjusted()
-    scale = 16 - (weight_a - weight_b - (first_a <= first_b)) * 4
-    if scale < -least_exponent or not 0 <= scale <= MAX_SCALE:
-        scale = min(max(scale, -least_exponent, 0), MAX_SCALE)
+    weight = weight_a - weight_b
+    scale = 16 - (weight - (first_a <= first_b)) * 4
+    least_scale = -_SHORT.fma(a, _ZERO, _SHORT.multiply(b, _ZERO)).adjusted()  # A zero keeps its exponent.
+    if least_scale <= scale and scale in _STEPS:  # The quotient has at most 24 digits up to this scale.
+        return _SHORT.divide(a, b).quantize(_STEPS[scale], ROUND_HALF_UP, _SHORT)
+    scale = min(max(scale, least_scale, 0), MAX_SCALE)
     tenths = wide.divide_int(a.scaleb(scale + 1, wide), b)
     return tenths.scaleb(-1, wide).to_integral_value(ROUND_HALF_UP, wide).scaleb(-scale, NUMERIC_CONTEXT)
 

@@ -180,6 +180,13 @@ def test_a_bulk_statement_draws_exactly_its_values_at_once(cons, requests, kind)
 
 
 @pytest.mark.patches
+def test_a_long_insert_draws_exactly_the_values_of_each_batch(cons, requests):
+    run(cons[0], "INSERT INTO item (name) SELECT 'a' FROM generate_series(1, 2100)")
+    assert (requests.count(messages.DRAW), requests.count(messages.GIVE_BACK)) == (3, 0)
+    assert run(cons[1], "SELECT nextval('item_id_seq')") == [2101]
+
+
+@pytest.mark.patches
 def test_a_statement_gives_back_what_it_guessed_too_many(cons, requests):
     sql = "SELECT max(CASE WHEN n % 2 = 0 THEN nextval('s') END) FROM generate_series(1, 600) n"
     assert run(cons[0], sql) == [300]
