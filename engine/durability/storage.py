@@ -119,20 +119,27 @@ class Storage:
             if engine.redo is not None and engine.sequences.is_promised(sequence_id, upcoming):
                 engine.redo.sequence(sequence_id, upcoming)
 
-    def settle_sequences(self) -> None:
-        """Sync allocated sequence values after a statement without a commit, so recovery cannot repeat them. Raises
-        like `settle`.
-        """
-        redo = self.engine.redo
-        if redo is not None:
-            self._log.sync(redo.sequences_end)
-
     # ---- commits ----
 
     @property
     def is_failing(self) -> bool:
         """Whether the log cannot be written."""
         return self._log.is_failing
+
+    def is_flushed(self, *, only_sequences: bool = False) -> bool:
+        """Whether all commits are on disk, or all allocated sequence values, which recovery must not repeat."""
+        redo = self.engine.redo
+        return redo is None or self._log.is_synced(redo.sequences_end if only_sequences else redo.written)
+
+    def flush(self) -> None:
+        """Wait until all commits are on disk. Raises like `settle`."""
+        if self.engine.redo is not None:
+            self._log.sync(self.engine.redo.written)
+
+    @property
+    def has_checkpoint_work(self) -> bool:
+        """Whether `settle` would write a part of a checkpoint."""
+        return self._checkpoints.is_under_way or self._checkpoints.is_due
 
     def settle(self, *, wait: bool = True) -> None:
         """Wait until all commits are on disk, and advance a checkpoint if one is due. The caller holds no lock.
@@ -143,8 +150,8 @@ class Storage:
         Raises:
             OperationalError: 58030, the disk write fails: see :mod:`exdbsql.engine.log.wal`, rule 3.
         """
-        if wait and self.engine.redo is not None:
-            self._log.sync(self.engine.redo.written)
+        if wait:
+            self.flush()
         if self._checkpoints.is_due:
             self._checkpoints.begin(self._content)
         if self._checkpoints.is_under_way:

@@ -347,6 +347,10 @@ class WriteAheadLog:
             except (KeyboardInterrupt, SystemExit):
                 continue
 
+    def is_synced(self, end: int) -> bool:
+        """Whether everything up to `end` is on the disk."""
+        return end <= self._synced
+
     def sync(self, end: int | None = None) -> None:
         """Return when everything up to `end` is on the disk; by default all that was appended.
 

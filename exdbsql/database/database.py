@@ -38,6 +38,7 @@ from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.session.databases import end_sessions
+from exdbsql.session.group_commit import GroupCommit
 from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.session import Session
 from exdbsql.session.watchdog import Watchdog
@@ -59,6 +60,7 @@ class Database:
         watch: the watchdog that enforces statement limits.
         replication: the node's replicator, or None.
         storage: the durable storage, or None for an in-memory database.
+        group_commit: flushes the storage of a standalone database, or None.
         backups: the running backups, and the status of scheduled ones.
     """
 
@@ -81,6 +83,7 @@ class Database:
         self.watch = Watchdog()
         self.replication = replication
         self.storage = storage
+        self.group_commit = GroupCommit(storage) if isinstance(storage, Storage) else None
         self.backups = BackupSource(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(end_sessions, self._sessions)
@@ -207,13 +210,13 @@ class Database:
                 raise unique_conflict(error) from error
             raise
         if self.storage is not None:
-            self.storage.settle(wait=sync)
+            self._flush(sync)
         if transaction.catalog is not None:
             self.statements.forget()
 
     def _flush(self, sync: bool) -> None:
-        if self.storage is not None:
-            self.storage.settle(wait=sync)
+        if (storage := self.group_commit or self.storage) is not None:
+            storage.settle(wait=sync)
 
     def require_quorum(self) -> None:
         """Refuse the first write to a replicated table where its commit could not succeed.
@@ -329,6 +332,8 @@ class Database:
         if self.replication is not None:
             self.replication.close()
         self.engine.close()
+        if self.group_commit is not None:
+            self.group_commit.close()
         if self.storage is not None:
             self.storage.close()
 

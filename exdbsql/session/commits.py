@@ -277,7 +277,7 @@ class Committer:
             if self._locks.notifications.pending:
                 temporary.commit(transaction, self._commit_notifying)
             elif before is None and transaction.temporary is None and not self._consistency.everywhere:
-                self._database.commit(transaction, self._consistency.sync)
+                self._commit_and_flush(transaction)
             else:
                 temporary.commit(transaction, self._consistency.commit)
         finally:
@@ -287,6 +287,19 @@ class Committer:
                 except BaseException:  # interrupted: what is planned next must not see what was
                     self._block.definitions_changed()
                     raise
+
+    def _commit_and_flush(self, transaction: Transaction) -> None:
+        """Row locks end before a standalone flush, so that the writers of one row can share it.
+
+        Their next holder commits later in the same log, and its flush covers this commit.
+        """
+        locks, group, sync = self._locks, self._database.group_commit, self._consistency.sync
+        if group is None or not (sync and locks.active and transaction.is_plain) or locks.verifies:
+            self._database.commit(transaction, sync)
+            return
+        self._database.commit(transaction, False)
+        locks.release()
+        group.flush()
 
     def rollback(self) -> None:
         """Undo the open transaction, if there is one."""

@@ -23,7 +23,6 @@ from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.commands.definition_use import uses_definitions
 from exdbsql.commands.settings import Settings
 from exdbsql.common.notifications import Sent
-from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import Error
@@ -145,9 +144,8 @@ class Consistency:
         Raises:
             OperationalError: the disk refuses: :meth:`Storage.settle`.
         """
-        storage = self._database.storage
-        if self.sync and isinstance(storage, Storage):
-            storage.settle_sequences()
+        if self.sync and self._database.group_commit is not None:
+            self._database.group_commit.flush(only_sequences=True)
 
     def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
         """Commit, and wait for as many nodes as the session asks for; errors as ``Database.commit``."""

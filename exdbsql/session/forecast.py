@@ -62,9 +62,9 @@ class Forecast:
                 demand = self._block.locks.ordered.from_blocks(planned, demand)
             if self._block.early is not None or (demand and not self._database.engine.sequences.has_values(demand)):
                 return True
-        if self._database.storage is None:
+        if self._database.storage is None or self._database.replication is None:
             return False
-        if self._database.replication is None or not planned.writes_replicated:
+        if not planned.writes_replicated:
             return self._block.autocommitting
         return self._database.replication.holds_up_writes
 
@@ -100,11 +100,8 @@ class Forecast:
             return False
         if not self._database.is_at_hand or not replays_soon(block.transaction):
             return False
-        if self._database.storage is not None and (
-            self._database.replication is None
-            or self._database.replication.holds_up_writes
-            or transaction.written_kinds - {REPLICATED}
-        ):
+        replication = None if self._database.storage is None else self._database.replication
+        if replication is not None and (replication.holds_up_writes or transaction.written_kinds - {REPLICATED}):
             return False
         if transaction.catalog is not None or transaction.temporary is not None:
             return False

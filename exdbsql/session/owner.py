@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.monitoring.statistics import Statistics
     from exdbsql.replication.node_storage import NodeStorage
+    from exdbsql.session.group_commit import GroupCommit
     from exdbsql.session.lock_manager import LockManager
     from exdbsql.session.session import Session
     from exdbsql.session.watchdog import Watchdog
@@ -25,6 +26,7 @@ class SessionOwner(CommandDatabase, Protocol):
     statistics: Statistics
     watch: Watchdog
     storage: Storage | NodeStorage | None
+    group_commit: GroupCommit | None
 
     @property
     def node_id(self) -> int | None:

@@ -87,14 +87,14 @@ def test_only_a_small_transaction_commits_in_the_loop(run, level):
         assert run("commit") == executor
 
 
-def test_the_loop_does_not_flush_the_disk(tmp_path):
+def test_a_durable_commit_stays_in_the_loop(tmp_path):
     with exdbsql.connect(tmp_path / "data") as con:
         con.autocommit = True
         run = runner(con.session)
         run("CREATE TABLE t (id integer PRIMARY KEY, n integer)")
         run("INSERT INTO t VALUES (1, 1)")
         update = "UPDATE t SET n = n + 1 WHERE id = 1"
-        assert [run(update, 3), run("BEGIN"), run(update), run("COMMIT")] == ["pool", "loop", "loop", "pool"]
+        assert [run(update, 3), run("BEGIN"), run(update), run("COMMIT")] == ["loop"] * 4
 
 
 def test_an_offloaded_call_leaves_the_loop_free():
