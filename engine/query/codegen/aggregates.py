@@ -25,6 +25,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.rules.estimates import scans_by_rel
 from exdbsql.engine.query.rules.index_order import leading_scan
 from exdbsql.schema.types.sql_types import NUMERIC
 
@@ -106,6 +107,8 @@ class AggregateCompiler:
         return f"({pattern})" if "," in pattern else pattern, pattern
 
     def _grouped(self, plan: Aggregate, clauses: list[str], pattern: str, frame: Frame, inner: Frame) -> str:
+        if dependent := self._dependent_keys(plan):
+            return self._by_primary_keys(plan, dependent, clauses, pattern, frame, inner)
         member, pattern = self._member(plan, pattern, inner)
         if not plan.keys:
             return self._one_group(plan, clauses, member, pattern, inner)
@@ -133,6 +136,34 @@ class AggregateCompiler:
         comma = "," if len(keys) + len(calls) == 1 else ""
         rows = f"[({values}{comma}) for {key}, {members} in {groups}.items()]"
         return frame.assign("grouped", rows)
+
+    def _dependent_keys(self, plan: Aggregate) -> set[Expr]:
+        """The keys of a join's groups that are columns of a table whose primary key is among the other keys."""
+        found: set[Expr] = set()
+        if len(plan.keys) > 1 and len(provided_rels(plan.child)) > 1:
+            for rel, scan in scans_by_rel(plan.child).items():
+                table = self.module.database.table(scan.table).definition
+                columns = {key.index: key for key in plan.keys if isinstance(key, Column) and key.rel == rel}
+                if table.primary_key in table.certain_keys and columns.keys() >= set(table.key_positions):
+                    found.update(key for at, key in columns.items() if at not in table.key_positions)
+        return found
+
+    def _by_primary_keys(
+        self, plan: Aggregate, dependent: set[Expr], clauses: list[str], pattern: str, frame: Frame, inner: Frame
+    ) -> str:
+        """Groups that take the `dependent` keys from their first row, and so need not hash them."""
+        hashed = tuple(key for key in plan.keys if key not in dependent)
+        groups, key, members = (
+            frame.assign("groups", "defaultdict(list)"),
+            self.module.name("key"),
+            self.module.name("members"),
+        )
+        self._fill(replace(plan, keys=hashed), groups, clauses, f"({pattern})", inner)
+        parts = iter([key] if len(hashed) == 1 else [f"{key}[{i}]" for i in range(len(hashed))])
+        values = [self.streams.expressions(inner).value(one) if one in dependent else next(parts) for one in plan.keys]
+        values += [self._of_group(call, members, pattern, inner) for call in plan.calls]
+        loops = f"for {key}, {members} in {groups}.items() for {pattern} in ({members}[0],)"
+        return frame.assign("grouped", f"[({', '.join(values)}) {loops}]")
 
     def _column_stream(self, plan: Aggregate, found: ColumnScan, inner: Frame) -> tuple[list[str], str]:
         clauses, _ = enter(found, inner)

@@ -10,6 +10,7 @@ from exdbsql.engine.query.ir.plan import (
     AggregateCall,
     Cut,
     Derived,
+    Distinct,
     Filter,
     Join,
     Limit,
@@ -67,7 +68,7 @@ def _is_bounded(part: Any) -> bool:
             return not part.keys
         case AggregateCall():
             return part.name in ("count", "sum", "min", "max") and not part.template
-    return isinstance(part, (Project, Sort, Cut, Filter, Derived, OneRow)) or not isinstance(part, Plan)
+    return isinstance(part, (Project, Sort, Distinct, Cut, Filter, Derived, OneRow)) or not isinstance(part, Plan)
 
 
 def with_reads(lines: list[str], module: Module, give_up: str, *, in_transaction: bool) -> list[str]:
