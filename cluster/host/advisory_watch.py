@@ -30,7 +30,7 @@ ABANDON_S: Final = 5.0
 
 
 class AdvisoryWatch:
-    """Watches the advisory locks of one runtime. Only `holders` and `is_certain` may be used without the I/O lock.
+    """Watches the advisory locks of one runtime. Only `holders` and `is_certain` may be used outside the node's strand.
 
     Attributes:
         holders: for each session that uses advisory locks, a function that ends it. It gets the cause in words.

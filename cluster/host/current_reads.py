@@ -1,4 +1,4 @@
-"""Serves the reads that wait until their node is current (R12). Everything here runs under the I/O lock.
+"""Serves the reads that wait until their node is current (R12). Everything here runs in the node's strand.
 
 The core finds each read's position (cluster/core/read_index.py). Beside a member of feature level 1, reads share a read
 mark in the log instead. A node that is cut off fails all reads at once, so only the first ones wait for a timeout.

@@ -8,7 +8,6 @@
 All calls come from the listener thread. Attributes are replaced and never mutated, so other threads may read them.
 """
 
-import asyncio
 import logging
 from typing import TYPE_CHECKING, Final
 
@@ -108,7 +107,7 @@ class Departure:
             return
         runtime.replica.transfer_leadership()
         runtime.ready_loop.schedule_run()
-        asyncio.get_running_loop().call_later(HANDOVER_S, runtime.finish)
+        runtime.ready_loop.call_later(HANDOVER_S, runtime.finish)
 
     def leave(self, timeout_s: float) -> None:
         """Take this node off the member list; the incarnation ends once that is done, or cannot be within `timeout_s`."""
@@ -117,7 +116,7 @@ class Departure:
         runtime.locks.return_values()
         runtime.replica.leave()
         runtime.ready_loop.schedule_run()
-        asyncio.get_running_loop().call_later(timeout_s, self._left)
+        runtime.ready_loop.call_later(timeout_s, self._left)
 
     def taken_off(self) -> None:
         """This node is off the member list."""

@@ -1,11 +1,11 @@
 """Gives the tasks of exchanges a share of the listener's event loop."""
 
-import asyncio
 import logging
 import time
 from typing import Final
 
 from exdbsql.cluster.exchange.tasks import Tasks
+from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.schema.errors import ProtocolError
 
 log = logging.getLogger("exdbsql.cluster")
@@ -23,7 +23,8 @@ HAND_OVER_S: Final = 0.00005
 class ExchangeWorker:
     """Runs slices of work while there are tasks."""
 
-    def __init__(self, tasks: Tasks) -> None:
+    def __init__(self, tasks: Tasks, machine: HostedMachine) -> None:
+        self._machine = machine
         self._tasks = tasks
         self._is_scheduled = False
 
@@ -31,13 +32,14 @@ class ExchangeWorker:
         """Schedule a slice, unless one is scheduled."""
         if self._tasks and not self._is_scheduled:
             self._is_scheduled = True
-            asyncio.get_running_loop().call_later(delay, self._run)
+            self._machine.strand.call_later(delay, self._run)
 
     def _run(self) -> None:
         self._is_scheduled = False
         end, advances = time.monotonic() + SLICE_S, True
         try:
             while advances and time.monotonic() < end:
+                self._machine.strand.give_way()
                 advances = self._tasks.work()
             time.sleep(HAND_OVER_S)
         except ProtocolError as error:

@@ -3,12 +3,12 @@
 from collections.abc import Callable
 
 from exdbsql.cluster.core.ready import Saved
+from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.replica.disk import LogDisk
-from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.state_machine import ExchangeStore
 from exdbsql.cluster.transport.handshake import check_size
@@ -26,7 +26,7 @@ class RuntimeFactory:
     def __init__(
         self,
         params: ClusterParams,
-        machine: CountedMachine,
+        machine: HostedMachine,
         store: ExchangeStore,
         marker_file: MembershipFile,
         disk: LogDisk | None,

@@ -125,13 +125,13 @@ class ContentionTransfer:
     def __init__(self, runtime: "Runtime") -> None:
         self.contention = GilContention()
         self._runtime = runtime
-        self._inline_commits = 0
+        self._submitted = 0
 
     def look(self, now: float) -> None:
         """At each tick: measure, tell the others, and hand over where that is due. `now`: by `time.monotonic()`."""
         runtime = self._runtime
-        inline_commits, self._inline_commits = self._inline_commits, runtime.ready_loop.io_lock.inline_commits
-        if inline_commits != self._inline_commits or not runtime.proposals.is_idle or not self.contention.sample():
+        submitted, self._submitted = self._submitted, runtime.ready_loop.submitted
+        if submitted != self._submitted or not runtime.proposals.is_idle or not self.contention.sample():
             return
         for node_id in runtime.connected():
             runtime.send_control(node_id, [GIL_CONTENTION, self.contention.percent])

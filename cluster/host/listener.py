@@ -1,4 +1,4 @@
-"""The listener: the thread that called ``listen()`` and runs the node's event loop.
+"""The listener: runs a node in the thread that called ``listen()``, or in the event loop of an SQL service.
 
 Until it stops, a node is either attached or detached. Each attachment has its own :class:`Runtime`. While the node is
 detached, no runtime runs and requests fail with an error.
@@ -10,22 +10,35 @@ otherwise delay each message by 5 ms, and a commit needs several messages.
 import asyncio
 import threading
 import time
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from math import inf
+from threading import get_ident
+from typing import Final, cast
 
 from exdbsql.cluster.host.proposals import DETACH
-from exdbsql.cluster.host.runtime import Runtime, carry_out
+from exdbsql.cluster.host.ready_loop import carry_out
+from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.threads import callbacks, fibers
-from exdbsql.cluster.threads.descriptors import descriptors_of
-from exdbsql.cluster.threads.event_loop import ListenerSelector, NotifyingLoop
-from exdbsql.cluster.threads.io_lock import IoLock, get_ident
-from exdbsql.cluster.threads.polled_connections import PolledConnections
-from exdbsql.cluster.threads.request_queue import Request, RequestQueue, Submission, WakeupQueue
+from exdbsql.cluster.threads.event_loop import EventLoop
+from exdbsql.cluster.threads.request_queue import (
+    Request,
+    RequestQueue,
+    Submission,
+    WakeupQueue,
+    listener_threads,
+    refuse_to_block_listener,
+)
+from exdbsql.cluster.threads.strand import Strand
 from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error, InternalError
 
 SWITCH_INTERVAL_S: Final = 0.0002
 """Beside a busy thread on the leader each commit of another node waits for it two or three times."""
+
+POLL_S: Final = 0.005
+"""How often a fiber checks for the change of state that it waits for."""
 
 UNHEARD_S: Final = 60.0
 """For how long calls wait, in s, until somebody calls `listen()`: programs start that thread and go on at once."""
@@ -56,6 +69,7 @@ class Listener:
         runtime: the node's incarnation in a cluster: the present one, or the last.
         is_detached: the node is in no cluster, by its own wish.
         is_over: `listen()` has returned.
+        strand: runs the node's work.
         wakeups: wakes the threads whose commits have an outcome.
         since: when `has_quorum` last changed, by `time.monotonic()`, in s.
         state: what the node is doing, in one word or two; see :data:`STATES`.
@@ -73,10 +87,12 @@ class Listener:
         self.state = "detached" if detached else "not listening"
         self.state_since = time.time()
         self._request_queue = RequestQueue()
-        self._io_lock, self._polled = IoLock(), PolledConnections()
+        self.strand = Strand()
         self.wakeups = WakeupQueue()
+        self.wakeups.tell = self._request_queue.wake
+        self._is_in_request = False
         self._thread: int | None = None
-        self._loop: asyncio.AbstractEventLoop | None = None
+        self._loop: EventLoop | None = None
         self.is_over = False
         self._changed = threading.Condition()
         self._go_on = asyncio.Event()
@@ -87,6 +103,17 @@ class Listener:
 
     def listen(self) -> None:
         """See ``ClusterNode.listen``."""
+        with self._listening(), asyncio.Runner(loop_factory=EventLoop) as runner:
+            runner.run(self._live())
+
+    async def listen_beside(self, clients: fibers.Fibers) -> None:
+        """See ``ClusterNode.listen_beside``."""
+        with self._listening():
+            self.strand.fibers = clients
+            await self._live()
+
+    @contextmanager
+    def _listening(self) -> Iterator[None]:
         if self.is_over:
             raise ClusterStoppedError("the cluster runtime of this node has stopped", hint="Open the database again.")
         with self._changed:
@@ -95,31 +122,21 @@ class Listener:
             self._thread = get_ident()
             self._changed.notify_all()
         switch_interval.lower(self, SWITCH_INTERVAL_S)
-        self._io_lock.lock.acquire()
+        listener_threads.add(get_ident())
         try:
-            with asyncio.Runner(loop_factory=self._make_loop) as runner:
-                runner.run(self._live())
+            yield
         except Error as error:
             self.runtime.failure = error
             raise
         finally:
+            listener_threads.discard(get_ident())
             switch_interval.restore(self)
-            self._io_lock.set_loop(None)
+            self.strand.close()
             self._end()
-            self._io_lock.abandon()
-            self._io_lock.timer = None
-            self._polled.close()
 
     def descriptors(self) -> list[int]:
         """The listener's open file descriptors. Callable from any thread and from a forked child."""
-        return [*descriptors_of(self._loop), *self._polled.descriptors()]
-
-    def _make_loop(self) -> asyncio.AbstractEventLoop:
-        selector = ListenerSelector(self._io_lock, self._polled, self._request_queue)
-        loop = NotifyingLoop(selector, selector.stir)
-        self._io_lock.set_loop(loop)
-        self._loop = loop
-        return loop
+        return [] if self._loop is None else self._loop.descriptors()
 
     def _end(self) -> None:
         self.is_over = True
@@ -128,25 +145,26 @@ class Listener:
 
     async def _live(self) -> None:
         """In the cluster, then detached, then in it again, until the end."""
+        loop = self._loop = cast(EventLoop, asyncio.get_running_loop())
         while True:
             if not self.is_detached:
-                await self._live_in_cluster()
+                await self._live_in_cluster(loop)
             self.note_change()
             if not self.is_detached:
                 return
             self.runtime.part_from_all()
-            await self._wait_detached()
+            await self._wait_detached(loop)
             if self.is_detached:
                 return
 
-    async def _live_in_cluster(self) -> None:
+    async def _live_in_cluster(self, loop: EventLoop) -> None:
         """One incarnation. An attach that the cluster refuses leaves the node detached, as it was before."""
         try:
-            await self.runtime.run(self._request_queue, self.wakeups, self._io_lock, self._polled)
+            await self.runtime.run(loop, self._request_queue, self.wakeups)
             while self.join_anew is not None and self.runtime.departure.was_unasked:
                 self.runtime.part_from_all()
                 self.runtime = self.join_anew()
-                await self.runtime.run(self._request_queue, self.wakeups, self._io_lock, self._polled)
+                await self.runtime.run(loop, self._request_queue, self.wakeups)
         except Error as error:
             if not self._attached_again or self.runtime.was_ready:
                 raise
@@ -155,10 +173,10 @@ class Listener:
         else:
             self.is_detached = self.runtime.departure.detached
 
-    async def _wait_detached(self) -> None:
+    async def _wait_detached(self, loop: EventLoop) -> None:
         """Until `go_on` is called, after `enter` or without it."""
         self._go_on.clear()
-        self._request_queue.attach(asyncio.get_running_loop(), self._handle_requests_detached)
+        self._request_queue.attach(partial(loop.selector.post, self._handle_requests_detached))
         await self._go_on.wait()
 
     def _handle_requests_detached(self) -> None:
@@ -245,11 +263,21 @@ class Listener:
 
     @property
     def is_current_thread(self) -> bool:
-        """Whether the caller is a callback, or something else in the loop, or runs inside of a commit of its own
-        thread.
-        """
-        own = get_ident()
-        return (own == self._thread and not self.is_over) or own == self._io_lock.inline_thread
+        """Whether the caller is a callback, or other code of the loop that cannot wait. A client's fiber can."""
+        if get_ident() != self._thread or self.is_over:
+            return False
+        return self.strand.fibers is None or fibers.current() is None or self.strand.is_current
+
+    @property
+    def in_loop(self) -> bool:
+        """Whether the caller is a client's fiber that may use the runtime now. It must call `schedule_run` then."""
+        return (
+            get_ident() == self._thread
+            and self.strand.fibers is not None
+            and not (self.strand.is_busy or self._is_in_request or self._request_queue.requests)
+            and (ready_loop := self.runtime.ready_loop).transport is not None
+            and not ready_loop.ended
+        )
 
     def refuse_in_callback(self, call: str) -> None:
         """Raise ClusterError if the caller is a callback; `call` names what it wanted."""
@@ -296,61 +324,16 @@ class Listener:
         self._request_queue.put(item)
 
     def run_or_put(self, request: Request) -> None:
-        """Run a fiber's brief request inline if the I/O lock is free and no request precedes it. Otherwise queue it."""
-        io_lock, request_queue = self._io_lock, self._request_queue
-        may_run = fibers.current() is not None and not self.is_current_thread and io_lock.may_commit_inline()
-        if not (may_run and io_lock.lock.acquire(False)):
-            request_queue.put(request)
-            return
-        io_lock.begin_inline_commit()
-        try:
-            ready_loop = self.runtime.ready_loop
-            if ready_loop.can_commit_inline and not (ready_loop.ended or request_queue.has_requests):
-                assert ready_loop.transport is not None
-                ready_loop.transport.turn.hold()
+        """Run a brief request at once if the caller is `in_loop`. Otherwise queue it."""
+        if self.in_loop:
+            self._is_in_request = True  # a destructor may make the next request in the middle of this one
+            try:
                 carry_out(request)
-                ready_loop.transport.turn.let_go()
-            else:
-                request_queue.put(request)
-        finally:
-            io_lock.end_inline()
-        if io_lock.has_events or request_queue.has_submissions:  # another thread may have found the lock taken
-            request_queue.wake()
-
-    def leave(self, submission: Submission) -> None:
-        """Queue a fiber's commit without waiting.
-
-        The polling thread is woken once per batch, unless pending replies will wake it.
-        """
-        request_queue, self_pipe = self._request_queue, self._polled.self_pipe
-        request_queue.leave(submission)
-        if self_pipe is None or self._polled.handler is None:
-            request_queue.wake()
-        elif not (request_queue.expecting or request_queue.notified):
-            request_queue.notified = True
-            self_pipe.notify()
-
-    def carry_through(self, submission: Submission) -> None:
-        """Start a commit and run it inline as far as possible. Another thread completes it otherwise."""
-        request_queue, lock = self._request_queue, self._io_lock.lock
-        if not self._io_lock.may_commit_inline():
-            # Nor take the lock for a moment: Ctrl-C may hit the main thread between that and the release.
-            request_queue.put(submission)
-            return
-        request_queue.leave(submission)
-        inline_loop: Submission | None = submission
-        while not self._io_lock.is_inline and lock.acquire(
-            False
-        ):  # an inline committer looks into the request queue afterwards
-            runtime = self.runtime
-            if not runtime.ready_loop.can_commit_inline:
-                lock.release()
-                request_queue.wake()
-                return
-            runtime.ready_loop.commit_inline(inline_loop)
-            inline_loop = None
-            if not request_queue.has_submissions:
-                return
+            finally:
+                self._is_in_request = False
+            self._request_queue.wake()
+        else:
+            self._request_queue.put(request)
 
     def call(
         self, call: str, action: Callable[[Request], None], timeout: float | None = None, detached_too: bool = False
@@ -375,5 +358,11 @@ class Listener:
 
     def wait_until(self, condition: Callable[[], bool], timeout: float | None) -> bool:
         """Wait until the condition holds or `listen()` has returned; False after `timeout` seconds."""
+        if get_ident() == self._thread and not self.is_current_thread:
+            end = time.monotonic() + (inf if timeout is None else timeout)
+            while not (holds := self.is_over or condition()) and time.monotonic() < end:
+                fibers.sleep(POLL_S)
+            return holds
+        refuse_to_block_listener()
         with self._changed:
             return self._changed.wait_for(lambda: self.is_over or condition(), timeout)

@@ -28,7 +28,6 @@ class NodeLockHost:
         self._term = self._term_start = 0
         self.service = LockService(self._core.id, self, weak)
         self.advisory = AdvisoryWatch(self._core.id, self.service, self.now)
-        ready_loop.lock_client = self.service.client
 
     def follow(self) -> None:
         """Adapt to the current leader and connections."""

@@ -39,7 +39,7 @@ class _Member:
 
 
 class MemberProgress:
-    """One node's view of the members. Its methods need the I/O lock.
+    """One node's view of the members. Its methods run in the node's strand.
 
     Attributes:
         known: the progress by node id. The dict is replaced and never modified, so any thread may read it.

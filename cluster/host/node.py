@@ -16,13 +16,14 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.ready import Saved
 from exdbsql.cluster.host.attachment import Attachment, refuse_another_cluster
 from exdbsql.cluster.host.barrier import BarrierCall
 from exdbsql.cluster.host.exchange_calls import ExchangeCalls
+from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.host.lock_calls import LockCalls
@@ -37,11 +38,11 @@ from exdbsql.cluster.host.tracing import TRACING
 from exdbsql.cluster.information import ClusterInfo, ClusterState, MemberInfo, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, ModeMask, wrong
 from exdbsql.cluster.replica.disk import LogDisk
-from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.reports import members_of, no_quorum_error, read_transaction_id, report_of, state_of
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.state_machine import ExchangeStore, SequenceStore, StateMachine
+from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.cluster.threads.request_queue import Request, Submission
 from exdbsql.cluster.threads.waits import Wait, cancelled
 from exdbsql.cluster.transport.wire import FRAME_LIMIT
@@ -57,9 +58,6 @@ from exdbsql.schema.errors import (
 
 COMMAND_LIMIT: Final = FRAME_LIMIT // 4
 """Bytes of the largest command: it must fit into a frame, with what goes around it."""
-
-SHORT_S: Final = 0.1
-"""Whoever has less time than this, in s, does not commit inline: it may take a while until somebody takes the I/O lock over."""
 
 _RAISED: Final = (ClusterError, CommitOutcomeUnknownError)
 """Results that are errors of the cluster itself."""
@@ -116,7 +114,7 @@ class ClusterNode:
     ) -> None:
         params = usable(params)
         self.node_id = params.nodeId
-        self._machine = CountedMachine(params.nodeId, state_machine, synchronised, first_command, sequences)
+        self._machine = HostedMachine(params.nodeId, state_machine, synchronised, first_command, sequences)
         self._runtimes = RuntimeFactory(
             params,
             self._machine,
@@ -130,6 +128,7 @@ class ClusterNode:
         first_state = list(self._machine.snapshot())
         detached = bool(params.mode_mask & ModeMask.START_DETACHED)
         self._listener = Listener(self.node_id, self._runtimes.begin, detached)
+        self._machine.strand = self._listener.strand
         self._machine.committed = self._machine.rolled_back = 0  # what the disk held was counted in former lives
         self._attachment = Attachment(self._listener, self._machine, self._runtimes, first_state)
         self.exchange = ExchangeCalls(self._listener, self.wait_applied_everywhere)
@@ -168,6 +167,19 @@ class ClusterNode:
         finally:
             self._trace_if_told()
 
+    async def listen_beside(
+        self, clients: Fibers, is_brief: Callable[[bytes], bool], is_locked: Callable[[], bool]
+    ) -> None:
+        """Like `listen`, in the running :class:`EventLoop`, whose fibers `clients` serve SQL clients.
+
+        `is_brief` and `is_locked` tell which commands the loop may apply itself (:class:`HostedMachine`).
+        """
+        self._machine.is_brief, self._machine.is_locked = is_brief, is_locked
+        try:
+            await self._listener.listen_beside(clients)
+        finally:
+            self._trace_if_told()
+
     @property
     def is_listening(self) -> bool:
         """Whether `listen()` runs."""
@@ -193,7 +205,12 @@ class ClusterNode:
     # ---- the replicated log ----
 
     def submit(
-        self, command: bytes, timeout: float | None = None, *, unheard: Callable[[object], object] | None = None
+        self,
+        command: bytes,
+        timeout: float | None = None,
+        *,
+        unheard: Callable[[object], object] | None = None,
+        locks: Any = None,
     ) -> object:
         """Put one command into the replicated log and wait until this node has applied it.
 
@@ -202,6 +219,7 @@ class ClusterNode:
             timeout: seconds, or None: as long as there is a quorum (and a moment longer).
             unheard: called with the result, an error as a value, where the caller was interrupted while it waited; in
                 some thread or other, and possibly twice.
+            locks: the locks that the commit releases.
 
         Returns:
             What `StateMachine.apply` returned on this node; an error of the database as a value.
@@ -219,14 +237,9 @@ class ClusterNode:
                 sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
                 hint="Commit in smaller parts.",
             )
-        submission = Submission(command, self._listener.wakeups)
+        submission = Submission(command, self._listener.wakeups, locks)
         try:
-            if submission.of_fiber:
-                self._listener.leave(submission)
-            elif timeout is None or timeout > SHORT_S:
-                self._listener.carry_through(submission)
-            else:
-                self._listener.put(submission)
+            self._listener.put(submission)
             if not submission.wait(timeout):
                 self._give_up(submission, f"no answer within {timeout} s")
                 submission.wait()
@@ -247,7 +260,7 @@ class ClusterNode:
     def ask(self, command: bytes) -> object:
         """Like `submit`, for a thread that may receive an asynchronous exception.
 
-        It never commits inline, and no other thread's wakeup depends on it. Errors are returned, not raised.
+        No other thread's wakeup depends on it. Errors are returned, not raised.
 
         Raises:
             ClusterError: the caller is a callback.

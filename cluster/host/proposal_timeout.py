@@ -1,6 +1,5 @@
 """Fails pending proposals after the node has been without a quorum or a leader for too long."""
 
-import asyncio
 from typing import Final
 
 from exdbsql.cluster.host.ready_loop import ReadyLoop
@@ -33,7 +32,7 @@ class ProposalTimeout:
         """The quorum was lost, or is back."""
         self._quorum_changes += 1
         if not has_quorum:
-            asyncio.get_running_loop().call_later(GRACE_S, self._give_up_without_quorum, self._quorum_changes)
+            self._ready_loop.call_later(GRACE_S, self._give_up_without_quorum, self._quorum_changes)
 
     def _give_up_without_quorum(self, loss: int) -> None:
         """The quorum was lost so long ago. One that came back, and was lost again, has its time from then on."""

@@ -33,10 +33,7 @@ class ReadCalls:
         def confirm(request: Request) -> None:
             ready_loop = listener.runtime.ready_loop
             ready_loop.reads.begin(request.settle, by_lease=by_lease)
-            if ready_loop.io_lock.is_inline:
-                ready_loop.run()
-            else:
-                ready_loop.schedule_run()  # the requests of one turn share a message
+            ready_loop.schedule_run()  # the requests of one turn share a message
 
         request = Request(confirm)
         if listener.is_over:

@@ -1,25 +1,26 @@
 """The Ready loop: passes commands to the replica and carries out the replica's output.
 
-It runs in the thread that holds the I/O lock (cluster/threads/io_lock.py):
+It runs in the node's strand (cluster/threads/strand.py), after the event loop has read all ready sockets:
 
-1. `work` reads the polled connections and submits all queued commands, directly or through the group-commit window.
-2. It processes one `Ready` in field order: marker, disk, messages, outcomes, events. One turn shares one sync and one
+1. `work` submits all queued commands, directly or through the group-commit window, and carries out the requests.
+2. It processes each `Ready` in field order: marker, disk, messages, outcomes, events. One turn shares one sync and one
    batch of messages.
-3. Each outcome wakes its waiting thread, unless that thread is running the loop.
+3. Each outcome wakes its thread or fiber.
+4. The lock service sends the messages of the turn.
 
-A round of messages costs about the same for one command as for a hundred, so commands are batched. A node has one round
-in flight, or two if rounds are slow (:data:`SLOW_S`). If network latency dominates, each commit starts its own round.
-When a round ends, its threads are woken in turn (`WakeupQueue`). The next round starts when the last of them signals
-through the self-pipe, so their next commits share it. The loop waits at most :data:`GATHER_S` for each of these
-threads, and for no others.
-
-The owner handles events, and outcomes of entries other than commands, in the listener thread.
+A round of messages costs about the same for one command as for a hundred, so commands are batched. The clients of a
+served node share a round if they commit in the same turn. For threads, a node has one round in flight, or two if rounds
+are slow (:data:`SLOW_S`). If network latency dominates, each commit starts its own round. When a round ends, its threads
+are woken in turn (`WakeupQueue`). The next round starts when the last of them is awake, so their next commits share it.
+The loop waits at most :data:`GATHER_S` for each of these threads, and for no others.
 """
 
+import asyncio
 import logging
 import time
 from collections.abc import Callable, Sequence
-from typing import Final, Protocol
+from functools import partial
+from typing import Any, Final, Protocol
 
 from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.entries import Append
@@ -27,16 +28,15 @@ from exdbsql.cluster.core.message_codec import to_wire
 from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import CurrentReads
+from exdbsql.cluster.host.hosted_machine import BRIEF_BYTES
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.host.window import Window
-from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.parameters import ClusterWindow
 from exdbsql.cluster.replica.disk import DiskWriter
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.replica import Replica
-from exdbsql.cluster.threads.io_lock import IoLock
-from exdbsql.cluster.threads.polled_connections import Events, PolledConnections
-from exdbsql.cluster.threads.request_queue import RequestQueue, Submission, WakeupQueue
+from exdbsql.cluster.threads.request_queue import Request, RequestQueue, Submission, WakeupQueue
+from exdbsql.cluster.threads.strand import Strand
 from exdbsql.cluster.transport.channels import ChannelSelector
 from exdbsql.cluster.transport.frames import CONSENSUS
 from exdbsql.cluster.transport.tcp import TcpTransport
@@ -56,8 +56,10 @@ SLOW_S: Final = 0.02
 GATHER_S: Final = 0.001
 """For how long submissions wait, at most, for the next one of the threads that are being woken to be awake, in s."""
 
-INLINE_COMMIT_S: Final = 0.002
-"""For how long a committing thread waits for an answer before it looks around, in s."""
+SLOW_DISK_S: Final = 0.001
+"""If a save takes longer, the next `SLOW_SAVES` leave a loop that serves clients. A quicker one is not worth a thread."""
+
+SLOW_SAVES: Final = 8
 
 NEWS_S: Final = 0.002
 """For how long followers may be left without the news that something is committed, where none of them waits for it, in s."""
@@ -72,6 +74,10 @@ class ReadyLoopOwner(Protocol):
         """Stop the runtime soon."""
         ...
 
+    def is_at_hand(self) -> bool:
+        """Whether no other thread holds the state machine's lock."""
+        ...
+
     def take_events(self, events: Sequence[core_ready.Event]) -> None:
         """Handle the replica's events in the listener thread."""
         ...
@@ -84,8 +90,9 @@ class ReadyLoop:
         window: gathers commands.
         reads: the reads that wait until the node is current.
         is_far: whether the network takes most of the time that a commit takes.
-        io_lock, polled, request_queue, wakeups: the listener's; others, which nobody uses, before the node's
-            incarnation has begun.
+        request_queue, wakeups, strand: the listener's; unused ones before the node's incarnation has begun.
+        flush_locks: sends the lock messages of a turn.
+        submitted: the number of groups of commands so far.
         transport: None before that.
         ended: the node's incarnation is over, and nothing is done any more.
     """
@@ -98,18 +105,18 @@ class ReadyLoop:
         marker_file: MembershipFile,
         owner: ReadyLoopOwner,
         window: ClusterWindow,
-        inline_allowed: bool,
         disk: DiskWriter | None = None,
     ) -> None:
-        """`inline_allowed`: neither asyncio nor the application has a part in commits. `disk`: a durable node's."""
+        """`disk`: a durable node's."""
         self.replica = replica
         self.proposals = proposals
-        self.window = Window(window, self.submit_all, self._later)
+        self.window = Window(window, self.submit_all, self.call_later)
         self.reads = CurrentReads(replica, proposals, self.schedule_run)
         self.request_queue, self.wakeups = RequestQueue(), WakeupQueue()
-        self.io_lock, self.polled = IoLock(), PolledConnections()
+        self.strand = Strand()
         self.transport: TcpTransport | None = None
-        self.lock_client: LockClient | None = None
+        self.flush_locks: Callable[[], None] = lambda: None
+        self.submitted = self._slow_saves = 0
         self.is_far = False
         self.ended = False
         self._node_id = node_id
@@ -118,68 +125,36 @@ class ReadyLoop:
         self._owner = owner
         self._channels = ChannelSelector(replica.core.leading)
         self._apply_wait = owner.apply_wait
-        self._inline_allowed = inline_allowed
-        self._at_work = self._run_due = False
+        self._at_work = False
         self._news_behind, self._news_at = 0, 0.0
         self._gather_until: float | None = None
         self._gathered_at = 0
         self._cut_at = 0.0
 
-    def _later(self, action: Callable[[float], None], argument: float) -> None:
-        """`IoLock.later`, of the I/O lock that the node's incarnation is given."""
-        self.io_lock.later(action, argument)
+    def call_later(self, delay_s: float, action: Callable[..., object], *arguments: Any) -> asyncio.TimerHandle:
+        """Have the strand call `action` after a delay. A turn of `work` follows."""
+        return self.strand.call_later(delay_s, self._ring, action, arguments)
+
+    def _ring(self, action: Callable[..., object], arguments: tuple[Any, ...]) -> None:
+        self.schedule_run()
+        action(*arguments)
 
     def submit_all(self, submissions: list[Submission]) -> None:
         """Give the commands of one window to the replica."""
+        self.submitted += 1
         self.proposals.submit(submissions)
-        if not self._at_work:
-            self.run()
-
-    @property
-    def can_commit_inline(self) -> bool:
-        """Whether inline commits are possible. They are not if a commit involves asyncio or an application callback."""
-        return self._inline_allowed and self.polled.handler is self and not self.window.is_on
-
-    def commit_inline(self, submission: Submission | None = None) -> None:
-        """Run a commit until it ends or the listener needs the I/O lock; without a commit, check the request queue
-        once.
-
-        The caller must hold the lock, and this method releases it.
-        """
-        io_lock, polled = self.io_lock, self.polled
-        io_lock.begin_inline_commit()
-        try:
-            if submission is None:
-                self.work([])
-            else:
-                submission.awake = True
-                self.work([])
-                while not (submission.done or io_lock.wanted or self.ended):
-                    events = polled.wait(INLINE_COMMIT_S if self._gather_until is None else GATHER_S)
-                    if not events and self.replica.owes_news():
-                        self.replica.tell()  # those who should have answered do not: others may
-                    self.work(events)
-                submission.awake = submission.done
-        except BaseException as problem:
-            # A bug; or an exception that somebody set in this thread, and who knows what it hit.
-            log.exception("node %d failed during an inline commit", self._node_id)
-            self._owner.finish(InternalError(f"node {self._node_id} failed during an inline commit: {problem!r}"))
-            if not isinstance(problem, Exception):
-                raise
-        finally:
-            io_lock.end_inline_commit()
 
     def _open_commands(self) -> None:
         """Take the commands that may leave now: all, or none while answers are due, or others are about to come."""
         request_queue = self.request_queue
-        request_queue.notified = False  # before the commands are looked at: whoever leaves one afterwards rings again
-        wait = not self.window.is_on and (self._expects_answers() or (not request_queue.is_empty and self._gathers()))
-        if not wait and not request_queue.is_empty:
-            self._cut_at = time.monotonic()
-            self.window.add(request_queue.take_commands())
-            self.run()
-            wait = not self.window.is_on and self._expects_answers()
-        request_queue.expecting = wait
+        request_queue.expecting = False  # before the commands are looked at: whoever adds one afterwards wakes the loop
+        if not request_queue.commands:
+            return
+        if self.strand.fibers is None and not self.window.is_on and (self._expects_answers() or self._gathers()):
+            request_queue.expecting = True
+            return
+        self._cut_at, self._gather_until = time.monotonic(), None
+        self.window.add(request_queue.take_commands())
 
     def _expects_answers(self) -> bool:
         """Whether groups are on their way, and another one should not follow them yet."""
@@ -192,7 +167,7 @@ class ReadyLoop:
         """Whether threads are being woken, which is worth waiting for: those in a loop of commits come again at once."""
         wakeups = self.wakeups
         wakeups.awaited = True  # before `waking` is read: whoever resets that looks here afterwards
-        if wakeups.waking and self.polled.self_pipe is not None:
+        if wakeups.waking:
             now = time.monotonic()
             if self._gather_until is None or wakeups.woken != self._gathered_at:
                 self._gather_until, self._gathered_at = now + GATHER_S, wakeups.woken
@@ -202,36 +177,53 @@ class ReadyLoop:
         self._gather_until = None
         return False
 
-    def work(self, events: Events) -> None:
-        """Read the polled connections, submit queued commands and process the results. Requires the I/O lock."""
-        assert self.transport is not None
-        turn = self.transport.turn
-        turn.hold()
+    def work(self) -> None:
+        """Submit the queued commands, carry out the requests and process the results, until nothing is left."""
+        if self.ended:  # the queue is for whoever comes next
+            return
+        replica, request_queue = self.replica, self.request_queue
+        requests = request_queue.take_requests()
         self._at_work = True
         try:
-            if events:
-                self.polled.hear(events)
-            self.run()
             self._open_commands()
+            for request in requests:
+                if replica.has_ready():
+                    self.run()
+                carry_out(request)
+            while not self.ended:
+                if replica.has_ready():
+                    self.run()
+                self.flush_locks()
+                if request_queue.expecting:
+                    self._open_commands()
+                if not (replica.has_ready() or self._tell_in_time()):
+                    break
         finally:
             self._at_work = False
-            turn.let_go()
+        if self._gather_until is not None:
+            self._set_alarm(self._gather_until)
+
+    def _set_alarm(self, when: float) -> None:
+        """Have `work` called at `when` or earlier. It must then set the alarm again."""
+        assert self.transport is not None
+        selector = self.transport.turn.selector
+        if selector is not None and when < selector.alarm_at:
+            selector.alarm_at = when
 
     def schedule_run(self) -> None:
-        """Schedule one run in this turn of the event loop. Repeated calls are coalesced."""
-        if not (self._run_due or self._at_work):
-            self._run_due = True
-            self.io_lock.later(self.run)
+        """Have `work` called in this turn of the event loop. Repeated calls are coalesced."""
+        if not self._at_work:
+            self.request_queue.wake()
 
     def run(self) -> None:
-        self._run_due = False
+        """Process the replica's output now."""
         while not self.ended and self.replica.has_ready():
             try:
                 self._carry_out(self.replica.ready())
             except Exception as error:  # noqa: BLE001  it ends the node, and is told
-                self._fail(error)
+                self.fail(error)
 
-    def _fail(self, problem: Exception) -> None:
+    def fail(self, problem: Exception) -> None:
         """The replica or its disk cannot go on: the node ends, without a word of the turn under way."""
         if not isinstance(problem, Error):
             log.error("the replica of node %d failed", self._node_id, exc_info=problem)
@@ -240,21 +232,21 @@ class ReadyLoop:
 
     def tend_disk(self) -> None:
         """At ticks: a durable node goes on with a checkpoint."""
-        if self._disk is not None:
+        if self._disk is not None and (self.strand.fibers is None or self._disk.has_work):
             try:
-                self._disk.tick()
+                self.strand.offload(self._disk.tick)
             except Exception as error:  # noqa: BLE001  it ends the node, and is told
-                self._fail(error)
+                self.fail(error)
 
     def _carry_out(self, ready: core_ready.Ready) -> None:
         """One Ready, in the order of its fields."""
         if ready.marker is not None:
-            self._marker_file.write(ready.marker)
+            self.strand.offload(partial(self._marker_file.write, ready.marker))
         if self._disk is not None:
             if ready.save is not None:
-                self._disk.save(ready.save)
+                self._save(self._disk, ready.save)
             if ready.remove_marker:
-                self._disk.erase()
+                self.strand.offload(self._disk.erase)
         if ready.events and any(isinstance(event, core_ready.Left) for event in ready.events):
             self._marker_file.leave()
         elif ready.remove_marker:
@@ -266,27 +258,34 @@ class ReadyLoop:
         self._apply_wait.advance()
         if self.replica.core.reads.finished:
             self.reads.advance()
-        if self.lock_client is not None and self.lock_client.awaits_position:
-            self.lock_client.advance()
         if ready.events:
-            if self.io_lock.is_inline:
-                self.io_lock.later(self._owner.take_events, ready.events)
-            else:
-                self._owner.take_events(ready.events)
+            self._owner.take_events(ready.events)
+
+    def _save(self, disk: DiskWriter, save: core_ready.Save) -> None:
+        """Save in a thread, unless the disk has been quick and the save is small."""
+        size = sum(len(entry.data) for entry in save.entries)
+        if self._slow_saves or save.snapshot is not None or size > BRIEF_BYTES or not self._owner.is_at_hand():
+            self.strand.offload(partial(self._time_save, disk, save))
+        else:
+            self._time_save(disk, save)
+
+    def _time_save(self, disk: DiskWriter, save: core_ready.Save) -> None:
+        began = time.monotonic()
+        disk.save(save)
+        if time.monotonic() > began + SLOW_DISK_S:
+            self._slow_saves = SLOW_SAVES
+        elif self._slow_saves and save.entries:  # other saves do not sync
+            self._slow_saves -= 1
 
     def _settle(self, outcomes: list[tuple[int, object]]) -> None:
         """Wake those who wait."""
         wakeups = self.wakeups
         wakeups.held = True
         try:
-            deferred = self.proposals.settle(outcomes, inline=self.io_lock.is_inline)
+            self.proposals.settle(outcomes)
         finally:
             wakeups.held = False
             wakeups.notify()
-        if not self._at_work:  # asyncio has heard them: it looks into the request queue before it waits again
-            self.request_queue.expecting = False
-        if deferred:
-            self.io_lock.later(self.proposals.settle, deferred)
 
     def _send(self, outgoing: list[tuple[int, Message]]) -> None:
         """All messages of a turn; what several nodes are told alike is packed once."""
@@ -299,37 +298,35 @@ class ReadyLoop:
             if message is not packed and not is_repeated:
                 packed, data = message, transport.pack([CONSENSUS, to_wire(message)])
             transport.send_packed(to, data, self._channels.choose(to, message, len(data)), may_drop=True)
-        transport.turn.flush()
+        if self.strand.fibers is None:  # nothing else would share the write, and what follows may take long
+            transport.turn.flush()
 
-    def before_waiting(self) -> float | None:
-        """Before the listener waits, send the commit index to followers if no recent message carried it.
-
-        Returns:
-            For how long it may wait, in s, or None: for ever.
-        """
-        if self._gather_until is not None:
-            if time.monotonic() < self._gather_until:
-                return GATHER_S
-            self.work([])
-        return self._tell_in_time()
-
-    def _tell_in_time(self) -> float | None:
-        """For how long followers may still be left without news, in s; tells them, where that is over."""
+    def _tell_in_time(self) -> bool:
+        """Send the commit index to followers if no recent message carried it. Return whether that is to be done now."""
         replica = self.replica
         if not replica.owes_news():
-            return None
+            return False
         last, now = replica.core.log.last_index, time.monotonic()
         if last != self._news_behind:
             self._news_behind, self._news_at = last, now + NEWS_S
         if now < self._news_at:
-            return self._news_at - now
+            self._set_alarm(self._news_at)
+            return False
         self._news_at = now + TICK_S  # for those who are not to be told now: they lack more than news
         replica.tell()
-        self.work([])
-        return TICK_S if replica.owes_news() else None
+        return True
 
     def tell_now(self) -> None:
         """Send the commit index to all followers now, because a caller waits for all nodes."""
         if self.replica.owes_news():
             self.replica.tell()
             self.schedule_run()
+
+
+def carry_out(request: Request) -> None:
+    """Run an application thread's request. An unexpected exception is logged and fails only that request."""
+    try:
+        request.action(request)
+    except Exception as problem:
+        log.exception("a request to this node failed")
+        request.settle(InternalError(f"internal error in exdbsql: {type(problem).__name__}: {problem}"))

@@ -1,8 +1,8 @@
 """Connects the replica, the transport and the exchange coordinator for one incarnation of a node.
 
-Commits go through ready_loop.py, in the thread that holds the I/O lock. This module handles the rest in the listener
-thread: startup, shutdown, timers, other requests and frames from peers. `status`, `silences`, `failure` and `traffic`
-are replaced and never mutated, so other threads may read them.
+Commits go through ready_loop.py. This module handles the rest: startup, shutdown, timers and frames from peers. All of
+it runs in the node's strand (cluster/threads/strand.py). `status`, `silences`, `failure` and `traffic` are replaced
+and never mutated, so other threads may read them.
 """
 
 import asyncio
@@ -25,6 +25,7 @@ from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
 from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.exchange_worker import ExchangeWorker
 from exdbsql.cluster.host.first_level import FirstLevel
+from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.member_progress import MemberProgress
@@ -36,16 +37,14 @@ from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.cluster.replica.disk import DiskWriter, LogDisk
-from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 from exdbsql.cluster.replica.reports import why_no_leader
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.state_machine import ExchangeStore, Origin
 from exdbsql.cluster.threads import callbacks
-from exdbsql.cluster.threads.io_lock import IoLock
-from exdbsql.cluster.threads.polled_connections import PolledConnections
-from exdbsql.cluster.threads.request_queue import Call, Request, RequestQueue, WakeupQueue
+from exdbsql.cluster.threads.event_loop import EventLoop
+from exdbsql.cluster.threads.request_queue import Call, RequestQueue, WakeupQueue
 from exdbsql.cluster.transport.discover import ask_who_is_there
 from exdbsql.cluster.transport.exposure import exposure_warnings
 from exdbsql.cluster.transport.frames import (
@@ -74,7 +73,6 @@ from exdbsql.schema.errors import (
     ClusterStoppedError,
     DuplicateNodeIdError,
     Error,
-    InternalError,
     NoQuorumError,
     ProtocolError,
     SyncError,
@@ -123,7 +121,7 @@ class Runtime:
     def __init__(
         self,
         params: ClusterParams,
-        machine: CountedMachine,
+        machine: HostedMachine,
         store: ExchangeStore,
         marker_file: MembershipFile,
         schema_text: str,
@@ -168,14 +166,13 @@ class Runtime:
         self._why_no_leader = ""
         self.proposals = Proposals(self.replica)
         self.coordinator = ExchangeCoordinator(self.node_id, secrets.randbits(63), store, self)
-        self._exchange_worker = ExchangeWorker(self.coordinator.tasks)
+        self._exchange_worker = ExchangeWorker(self.coordinator.tasks, machine)
         self.apply_wait = ApplyWait(self, secrets.randbits(62))
         self.peer_calls = PeerCalls(self.send_control, self.send_bulk)
-        plain = params.nwtype == "TCP" and params.tcp.ssl_params is None and params.quorumCallback is None
         bounds = params.window or ClusterWindow()
         self._disk_writer = None if disk is None else DiskWriter(disk, self.replica)
         self.ready_loop = ReadyLoop(
-            self.node_id, self.replica, self.proposals, marker_file, self, bounds, plain, self._disk_writer
+            self.node_id, self.replica, self.proposals, marker_file, self, bounds, self._disk_writer
         )
         self.window = self.ready_loop.window
         levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
@@ -186,6 +183,7 @@ class Runtime:
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
         self.departure = Departure(self)
         self.locks = NodeLockHost(self.ready_loop, self.levels, weak_locks, machine.sequences)
+        self.ready_loop.flush_locks = self._flush_locks
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
         self.contention_transfer = ContentionTransfer(self)
         self.reachability_transfer = ReachabilityTransfer(self)
@@ -233,28 +231,23 @@ class Runtime:
             if member.addr and member.node_id != self.node_id and (known is None or not known.addr):
                 core.learn_peer(member)
 
+    def _flush_locks(self) -> None:
+        if self.locks.service.client.awaits_position:
+            self.locks.service.client.advance()
+        self.locks.service.flush()
+
     # ---- life ----
 
-    async def run(
-        self, request_queue: RequestQueue, wakeups: WakeupQueue, io_lock: IoLock, polled: PolledConnections
-    ) -> None:
+    async def run(self, loop: EventLoop, request_queue: RequestQueue, wakeups: WakeupQueue) -> None:
         """Take part in the cluster until it stops, this node leaves, or `finish` is called.
 
         Raises:
             Error: why the node cannot take part.
         """
-        loop = asyncio.get_running_loop()
         params = self.params
         pool = max(1, MAX_BULK * params.conn_pool_factor // 100)
-        ready_loop = self.ready_loop
-        ready_loop.request_queue, ready_loop.wakeups, ready_loop.io_lock, ready_loop.polled = (
-            request_queue,
-            wakeups,
-            io_lock,
-            polled,
-        )
-        if polled.self_pipe is not None:
-            wakeups.tell = polled.self_pipe.notify
+        ready_loop, strand = self.ready_loop, self._machine.strand
+        ready_loop.request_queue, ready_loop.wakeups, ready_loop.strand = request_queue, wakeups, strand
         over_mpi = MpiNetwork(this_job(), params.clusterRecvBuf) if params.nwtype == "MPI" else None
         self._transport = TcpTransport(
             self.node_id,
@@ -265,7 +258,7 @@ class Runtime:
             params.clusterSendBuf,
             params.clusterRecvBuf if over_mpi is None else 0,
             pool,
-            (io_lock, polled),
+            strand,
             over_mpi,
             listen=params.listen,
             configured=[node.addr for node in params.nodes],
@@ -275,7 +268,7 @@ class Runtime:
         try:
             await self._transport.start()
         except ClusterError as error:
-            raise self._duplicate_or(error) from error
+            raise await asyncio.to_thread(self._duplicate_or, error) from error
         for warning in exposure_warnings(params):
             log.warning("node %d: %s", self.node_id, warning)
         ready_loop.transport = self._transport
@@ -283,35 +276,35 @@ class Runtime:
             self._connect_to_peers()
             self.proposal_timeout.begin(loop.time())
             self.coordinator.take_up()
-            polled.handler = ready_loop
-            request_queue.attach(loop, self._handle_requests)
-            self._tick()
+            loop.selector.on_alarm = request_queue.wake
+            request_queue.attach(partial(loop.selector.post, partial(strand.run, ready_loop.work)))
+            strand.run(self._tick)
             await self._finished.wait()
         finally:
-            polled.handler = None
             ready_loop.ended = True
-            self.proposals.ended_by = self.proposals.ended_by or CLOSE
-            request_queue.expecting = False
-            self.window.flush()
-            self.proposals.give_up_all(
-                "this node's cluster runtime stopped before the answer came", ClusterStoppedError
-            )
-            self.coordinator.close(leaves=self.departure.detached)
-            self.apply_wait.close()
-            ready_loop.reads.fail_all(ClusterStoppedError("this node's cluster runtime stopped during a read"))
-            self.peer_calls.close()
-            self.locks.close()
+            await strand.finish(self._end_all_waits)
             await self._transport.close()
-            self._close_disk()
-            self._refresh()
+            await strand.finish(self._close_disk)
+            await strand.finish(self._refresh)
         if self.failure is not None:
             raise self.failure
+
+    def _end_all_waits(self) -> None:
+        self.proposals.ended_by = self.proposals.ended_by or CLOSE
+        self.ready_loop.request_queue.expecting = False
+        self.window.flush()
+        self.proposals.give_up_all("this node's cluster runtime stopped before the answer came", ClusterStoppedError)
+        self.coordinator.close(leaves=self.departure.detached)
+        self.apply_wait.close()
+        self.ready_loop.reads.fail_all(ClusterStoppedError("this node's cluster runtime stopped during a read"))
+        self.peer_calls.close()
+        self.locks.close()
 
     def _close_disk(self) -> None:
         """A durable node that ends in good order leaves nothing for the others to tell it."""
         if self._disk_writer is not None and self.failure is None:
             try:
-                self._disk_writer.end()
+                self._machine.strand.offload(self._disk_writer.end)
             except Error as error:
                 self.failure = error
 
@@ -334,24 +327,13 @@ class Runtime:
                 failure.hint = "Free disk space and restart the node. It then catches up from the other nodes."
             log.error("node %d stops: %s", self.node_id, failure)
         self.ready_loop.ended = True
-        if self.ready_loop.io_lock.is_inline:
-            self.ready_loop.io_lock.later(self._finished.set)
-        else:
-            self._finished.set()
+        self._finished.set()
+
+    def is_at_hand(self) -> bool:
+        """Whether no other thread holds the state machine's lock."""
+        return not self._machine.is_locked()
 
     # ---- what application threads ask ----
-
-    def _handle_requests(self) -> None:
-        """In the listener's thread: everything that is in the request queue.
-
-        At the end of this incarnation it is for whoever comes next.
-        """
-        if self.ready_loop.ended:
-            return
-        requests = self.ready_loop.request_queue.take_requests()
-        self.ready_loop.work([])
-        for request in requests:
-            carry_out(request)
 
     def ask(self, propose: Callable[[], int], settle: Callable[[object], None]) -> None:
         """Propose something to the replica; `settle` gets its outcome, or the error."""
@@ -366,7 +348,7 @@ class Runtime:
             call.settle(ClusterStoppedError("this node's cluster runtime stopped before the answer came"))
         else:
             self.ready_loop.schedule_run()
-            asyncio.get_running_loop().call_later(TICK_S, self.settle_when, condition, call)
+            self.ready_loop.call_later(TICK_S, self.settle_when, condition, call)
 
     def propose_verdict(self, operation: str, commit: bool, done: Callable[[object], None]) -> None:
         """A scatter's verdict, for the exchange coordinator."""
@@ -396,11 +378,10 @@ class Runtime:
         if self.ready_loop.ended:
             return
         loop = asyncio.get_running_loop()
-        loop.call_later(TICK_S, self._tick)
+        self.ready_loop.strand.call_later(TICK_S, self._tick)
         self.replica.tick(int(clock_s() * 1000))
         self._ticks += 1
         self.ready_loop.wakeups.notify()
-        self.ready_loop.request_queue.expecting = False
         if self._ticks % STATUS_TICKS == 0:
             self._refresh()
             self.ready_loop.is_far = self._transport is not None and self._transport.round_trip_s() > FAR_S
@@ -414,8 +395,7 @@ class Runtime:
             self.reachability_transfer.look(loop.time())
         self.contention_transfer.look(loop.time())
         self.ready_loop.tend_disk()
-        if self.replica.has_ready():
-            self.ready_loop.run()
+        self.ready_loop.work()
 
     def take_events(self, events: Sequence[core_ready.Event]) -> None:
         for event in events:
@@ -559,10 +539,16 @@ class Runtime:
         """Handle a peer's frame. Raises ProtocolError if it is malformed."""
         if self.ready_loop.ended:
             return
+        self.ready_loop.schedule_run()
         kind: int = frame[0]
         if kind == CONSENSUS and len(frame) == 2:
-            self.replica.step(node_id, from_wire(frame[1]))
-            self.ready_loop.schedule_run()
+            message = from_wire(frame[1])
+            try:
+                self.replica.step(node_id, message)
+            except ProtocolError:
+                raise
+            except Exception as error:  # noqa: BLE001  it ends the node, and is told
+                self.ready_loop.fail(error)
         elif kind == LOCKS:
             self.locks.service.receive(node_id, frame[1:])
         elif kind == STOP:
@@ -642,15 +628,6 @@ class Runtime:
 
 def _lane(transport: TcpTransport, operation: str) -> int:
     return 1 + crc32(operation.encode()) % max(1, transport.pool - 1)
-
-
-def carry_out(request: Request) -> None:
-    """Run an application thread's request. An unexpected exception is logged and fails only that request."""
-    try:
-        request.action(request)
-    except Exception as problem:
-        log.exception("a request to this node failed")
-        request.settle(InternalError(f"internal error in exdbsql: {type(problem).__name__}: {problem}"))
 
 
 def _refused(reason: str, text: str) -> ClusterError:

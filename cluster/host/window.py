@@ -23,13 +23,13 @@ class Window:
         self,
         bounds: ClusterWindow,
         send: Callable[[list[Submission]], None],
-        later: Callable[[Callable[[float], None], float], None],
+        call_later: Callable[[float, Callable[[], None]], asyncio.TimerHandle],
     ) -> None:
-        """`send` gets what was gathered; `later` has the listener's thread call something with a number."""
+        """`send` gets what was gathered; `call_later` starts a timer."""
         self._bounds = bounds
         self.is_on = bounds.length > 0
         self._send = send
-        self._later = later
+        self._call_later = call_later
         self._gathered: list[Submission] = []
         self._bytes = 0
         self._timer: asyncio.TimerHandle | None = None
@@ -53,12 +53,8 @@ class Window:
         self._bytes += sum(len(submission.command) for submission in submissions)
         if len(self._gathered) >= bounds.length or (bounds.bsize and self._bytes >= bounds.bsize):
             self.flush()
-        elif self._timer is None:  # this may be a committing thread, which began before there was a window
-            self._later(self._limit, bounds.timeout / 1000)
-
-    def _limit(self, seconds: float) -> None:
-        if self._gathered and self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(seconds, self.flush)
+        elif self._timer is None:
+            self._timer = self._call_later(bounds.timeout / 1000, self.flush)
 
     def flush(self) -> None:
         """Send what is gathered."""

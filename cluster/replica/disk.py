@@ -19,7 +19,7 @@ from exdbsql.schema.errors import OperationalError
 
 
 class LogDisk(Protocol):
-    """A durable node's disk. All calls come from whoever holds the I/O lock, one at a time.
+    """A durable node's disk. All calls come from the node's strand, one at a time.
 
     Raises:
         OperationalError: from any call: the disk refuses. Nothing else is asked of it then.
@@ -36,6 +36,11 @@ class LogDisk(Protocol):
     @property
     def wants_checkpoint(self) -> bool:
         """Whether so much was saved since the last one that another is worth it. Cheap."""
+        ...
+
+    @property
+    def is_checkpointing(self) -> bool:
+        """Whether a checkpoint is under way. Cheap."""
         ...
 
     def begin_checkpoint(self, checkpoint: Checkpoint) -> None:
@@ -102,6 +107,11 @@ class DiskWriter:
         self._disk.save(save)
         self._replica.saved(save)
         self._begin_checkpoint()
+
+    @property
+    def has_work(self) -> bool:
+        """Whether `tick` would write."""
+        return self._disk.is_checkpointing or self._disk.wants_checkpoint
 
     def tick(self) -> None:
         """Advance checkpointing."""

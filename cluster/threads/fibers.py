@@ -8,7 +8,7 @@ A fiber is a greenlet (https://greenlet.readthedocs.io). Creating one takes micr
 code in a fiber:
 
 1. It may wait only through a `Call`, :func:`sleep` or :func:`offload`. It must not run for long, which blocks the loop.
-2. It must not hold a lock while waiting. Another fiber of the thread could acquire the same reentrant lock.
+2. It must not hold a lock while waiting, except through :func:`holding`. Another fiber could block the thread on it.
 3. Cancellation and loop shutdown are raised at the wait. Like KeyboardInterrupt, they do not derive from `Exception`.
 
 :meth:`Fibers.run` runs a fiber from a coroutine. :meth:`Fibers.begin` runs a detached one, which nobody awaits.
@@ -19,14 +19,16 @@ import logging
 import threading
 import time
 from collections import deque
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import Executor, ThreadPoolExecutor
+from contextlib import AbstractContextManager, contextmanager
 from functools import partial
+from math import inf
 from typing import Any, Final, Protocol, TypeVar, cast
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
-from exdbsql.cluster.threads.self_pipe import SelfPipe
+from exdbsql.cluster.threads.event_loop import poster
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -34,6 +36,11 @@ T = TypeVar("T")
 
 LOOK_S: Final = 1.0
 """Every so often it is looked whether what a fiber waits for is there: whoever was about to say so may have been hit by Ctrl-C."""
+
+LOOK_PER_FIBER_S: Final = 0.00001
+"""A check of the timeouts visits every waiting fiber, so the checks are at least this far apart for each of them."""
+
+LOCK_POLL_S: Final = 0.001
 
 MAX_IDLE: Final = 256
 """So many fibers are kept for the next use."""
@@ -50,8 +57,23 @@ class Awaited(Protocol):
         ...
 
 
+class Cancellable(Protocol):
+    """The state of a statement that other threads cancel by raising an exception in `thread`."""
+
+    thread: int
+
+    def shield(self) -> None:
+        """Replace `thread`, so that no exception arrives."""
+        ...
+
+
 class Fiber(greenlet):
-    """One greenlet. Used only in its event loop's thread."""
+    """One greenlet. Used only in its event loop's thread.
+
+    Attributes:
+        cancellation: that of the session whose statements the fiber runs. With it, the fiber may wait in the middle of
+            a statement, because an exception that is meant for the statement cannot hit the loop.
+    """
 
     def __init__(self, fibers: "Fibers", *, is_detached: bool = False) -> None:
         super().__init__(self._live_detached if is_detached else self._live)
@@ -63,6 +85,8 @@ class Fiber(greenlet):
         self.value: Any = None
         self.problem: BaseException | None = None
         self.waits_for: Awaited | None = None
+        self.deadline = inf
+        self.cancellation: Cancellable | None = None
         self.demand: Awaitable[Any] | None = None
         self.future: asyncio.Future[None] | None = None
 
@@ -90,6 +114,7 @@ class Fiber(greenlet):
             if len(idle) >= MAX_IDLE:
                 return
             del work, argument
+            self.cancellation = None
             idle.append(self)
             work, argument = self.parent.switch()  # type: ignore[union-attr]
 
@@ -118,31 +143,29 @@ class Fiber(greenlet):
 
     def wait_for(self, awaited: Awaited, timeout_s: float | None = None) -> bool:
         """Suspend the fiber until the result is available. Return False after `timeout_s`."""
-        fibers = self.fibers
-        awaited.watcher = self._wake  # before `done` is read: whoever sets that calls it afterwards
+        fibers, cancellation = self.fibers, self.cancellation
+        if cancellation is not None and cancellation.thread == fibers.thread:
+            with _shielded(self):
+                return self.wait_for(awaited, timeout_s)
+        now = time.monotonic()
+        self.deadline = end = inf if timeout_s is None else now + timeout_s
         self.waits_for = awaited
         fibers.waiting.add(self)
-        timer = end = None
-        if timeout_s is not None:
-            end = time.monotonic() + timeout_s
-            timer = fibers.loop.call_later(timeout_s, self._wake)
         try:
-            while not awaited.done and (end is None or time.monotonic() < end):
-                self._wait()
+            awaited.watcher = self._wake  # before `done` is read: whoever sets that calls it afterwards
+            while not awaited.done and now < end:
+                if end < fibers.look_at or fibers.look_at == inf:
+                    fibers.look_by(end)
+                if self.is_detached:
+                    self.parent.switch()  # type: ignore[union-attr]
+                else:
+                    self.future = fibers.loop.create_future()
+                    self.ask(self.future)
+                now = time.monotonic()
         finally:
             self.waits_for = awaited.watcher = None
             fibers.waiting.discard(self)
-            if timer is not None:
-                timer.cancel()
         return awaited.done
-
-    def _wait(self) -> None:
-        if self.is_detached:
-            self.fibers.look_later()
-        else:
-            self.future = self.fibers.loop.create_future()
-            self.demand = self.future
-        self._leave()
 
     def ask(self, awaitable: Awaitable[T]) -> T:
         """Have the coroutine that runs this fiber await the given object."""
@@ -153,7 +176,8 @@ class Fiber(greenlet):
         """Resume the fiber if its wait may have ended. Call it in the loop's thread."""
         future, self.future = self.future, None
         if self.is_detached:
-            self.go_on()
+            self.parent = getcurrent()
+            self.switch()
         elif future is not None and not future.done():
             future.set_result(None)
 
@@ -163,7 +187,9 @@ class Fibers:
 
     Attributes:
         loop: the loop.
+        thread: the ID of the loop's thread, once a fiber has run.
         waiting: the fibers that wait for a call.
+        look_at: when their timeouts are checked next. They share one timer.
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -174,16 +200,18 @@ class Fibers:
         self._woken: deque[Fiber] = deque()
         self._is_signalled = False
         self._look: asyncio.TimerHandle | None = None
-        self._thread = 0
-        self._self_pipe = _self_pipe_in(loop, self._heard)
+        self.look_at = inf
+        self.thread = 0
+        self._post = poster(loop)
+        self._threads: ThreadPoolExecutor | None = None
 
-    def begin(self, work: Callable[[T], object], argument: T) -> None:
+    def begin(self, work: Callable[[T], object], argument: T, cancellation: Cancellable | None = None) -> None:
         """Run ``work(argument)`` in a detached fiber until it ends or waits. An exception is logged.
 
         The caller must not be a fiber, because greenlet rejects a cycle of parents.
         """
         fiber = self.idle_detached.pop() if self.idle_detached else self._new(is_detached=True)
-        fiber.parent = getcurrent()
+        fiber.parent, fiber.cancellation = getcurrent(), cancellation
         fiber.switch(work, argument)
 
     async def run(self, work: Callable[[], T]) -> T:
@@ -201,8 +229,6 @@ class Fibers:
             while not fiber.is_done:
                 demand = fiber.demand
                 assert demand is not None
-                if self._look is None:
-                    self.look_later()
                 try:
                     value = await demand
                 except BaseException as error:  # noqa: BLE001  it is for the fiber
@@ -222,7 +248,7 @@ class Fibers:
         return fiber
 
     def _new(self, *, is_detached: bool = False) -> Fiber:
-        self._thread = threading.get_ident()
+        self.thread = threading.get_ident()
         return Fiber(self, is_detached=is_detached)
 
     def _put_back(self, fiber: Fiber) -> None:
@@ -237,17 +263,7 @@ class Fibers:
         self._woken.append(fiber)
         if not self._is_signalled:
             self._is_signalled = True
-            self_pipe = self._self_pipe
-            if self_pipe is not None:
-                self_pipe.notify()
-                return
-            with suppress(RuntimeError):  # the loop is closed, and nobody goes on in it
-                self.loop.call_soon_threadsafe(self._wake_all)
-
-    def _heard(self) -> None:
-        assert self._self_pipe is not None
-        self._self_pipe.hear()
-        self._wake_all()
+            self._post(self._wake_all)
 
     def _wake_all(self) -> None:
         self._is_signalled = False
@@ -260,31 +276,38 @@ class Fibers:
                 except Exception:
                     log.exception("internal error while finishing a fiber")
 
-    def look_later(self) -> None:
-        """Check the waiting fibers after `LOOK_S`."""
-        if self._look is None and self.waiting:
-            self._look = self.loop.call_later(LOOK_S, self._look_up)
+    def look_by(self, deadline: float) -> None:
+        """Have the waiting fibers checked at about `deadline`, and within `LOOK_S`."""
+        now, spacing = time.monotonic(), len(self.waiting) * LOOK_PER_FIBER_S
+        when = max(min(deadline, now + LOOK_S), now + spacing)
+        if when + spacing < self.look_at:
+            if self._look is not None:
+                self._look.cancel()
+            self.look_at, self._look = when, self.loop.call_later(when - now, self._look_up)
 
     def _look_up(self) -> None:
-        """Here, without the self-pipe: the thread that was about to notify it may have been hit by Ctrl-C too."""
-        self._look = None
-        for fiber in list(self.waiting):
-            if fiber.waits_for is not None and fiber.waits_for.done:
+        """Wake the fibers whose time is over, and those whose wakeup was lost to Ctrl-C."""
+        now, earliest = time.monotonic(), inf
+        self.look_at, self._look = inf, None
+        for fiber in self.waiting:
+            if fiber.deadline <= now or (fiber.waits_for is not None and fiber.waits_for.done):
                 self._woken.append(fiber)
+            else:
+                earliest = min(earliest, fiber.deadline)
+        if self.waiting:
+            self.look_by(earliest)
         self._wake_all()
-        self.look_later()
 
-    def readers(self) -> dict[int, Callable[[], None]]:
-        """The readers that the pool has added to its loop, by descriptor."""
-        return {} if self._self_pipe is None else {self._self_pipe.fileno(): self._heard}
-
-    def descriptors(self) -> list[int]:
-        """The pool's open file descriptors."""
-        return [] if self._self_pipe is None else self._self_pipe.descriptors()
+    @property
+    def threads(self) -> Executor:
+        """The threads of :func:`offload`."""
+        if self._threads is None:
+            self._threads = ThreadPoolExecutor(thread_name_prefix="exdbsql-offload")
+        return self._threads
 
     def close(self) -> None:
         """End all fibers. A waiting fiber started by `begin` is interrupted."""
-        if self._thread == threading.get_ident():
+        if self.thread == threading.get_ident():
             for fiber in [fiber for fiber in self.waiting if fiber.is_detached]:
                 fiber.end()
             for fiber in (*self._idle, *self.idle_detached):
@@ -293,22 +316,8 @@ class Fibers:
         self._idle.clear()  # in another thread, that of the loop has ended, or is about to let go of them
         if self._look is not None:
             self._look.cancel()
-        self_pipe, self._self_pipe = self._self_pipe, None
-        if self_pipe is not None:
-            with suppress(RuntimeError):  # the loop is closed, and has let go of it
-                self.loop.remove_reader(self_pipe.fileno())
-            self_pipe.close()
-
-
-def _self_pipe_in(loop: asyncio.AbstractEventLoop, heard: Callable[[], None]) -> SelfPipe | None:
-    """One that the loop hears; None where the loop waits for no descriptors."""
-    self_pipe = SelfPipe()
-    try:
-        loop.add_reader(self_pipe.fileno(), heard)
-    except NotImplementedError:  # asyncio's loop on Windows, by default
-        self_pipe.close()
-        return None
-    return self_pipe
+        if self._threads is not None:
+            self._threads.shutdown(wait=False)
 
 
 _borrowed: Final[dict[asyncio.AbstractEventLoop, list[Any]]] = {}
@@ -357,27 +366,53 @@ def sleep(seconds: float) -> None:
     fiber = current()
     if fiber is None:
         time.sleep(seconds)
+    else:
+        fiber.wait_for(_Pause(), seconds)
+
+
+def within_statement(work: Callable[[], T]) -> T:
+    """Call a function that waits in the middle of a statement. A fiber without a `cancellation` blocks its thread."""
+    fiber = current()
+    return work() if fiber is None or fiber.cancellation is not None else cast(T, greenlet(work).switch())
+
+
+def holding(lock: "threading.Lock") -> AbstractContextManager[object]:
+    """Return what holds a lock under which :func:`within_statement` is called."""
+    fiber = current()
+    return lock if fiber is None or fiber.cancellation is None else _held_by(fiber, lock)
+
+
+@contextmanager
+def _held_by(fiber: Fiber, lock: "threading.Lock") -> Iterator[None]:
+    with _shielded(fiber):
+        while not lock.acquire(False):
+            sleep(LOCK_POLL_S)
+        try:
+            yield
+        finally:
+            lock.release()
+
+
+@contextmanager
+def _shielded(fiber: Fiber) -> Iterator[None]:
+    cancellation, thread = fiber.cancellation, fiber.fibers.thread
+    if cancellation is None or cancellation.thread != thread:
+        yield
         return
-    pause = _Pause()
-    timer = fiber.fibers.loop.call_later(seconds, pause.end)
+    cancellation.shield()
     try:
-        fiber.wait_for(pause)
+        yield
     finally:
-        timer.cancel()
+        cancellation.thread = thread
 
 
-def without_yielding(work: Callable[[], T]) -> T:
-    """Call a function whose waits block the thread, even in a fiber. The caller may therefore hold a lock."""
-    return work() if current() is None else cast(T, greenlet(work).switch())
-
-
-def offload(work: Callable[[], T]) -> T:
+def offload(work: Callable[[], T], threads: Executor | None = None) -> T:
     """Call a blocking function. In a fiber, a thread calls it while the loop continues."""
     fiber = current()
     if fiber is None:
         return work()
     pause = _Pause()
-    future = fiber.fibers.loop.run_in_executor(None, work)
+    future = (threads or fiber.fibers.threads).submit(work)
     future.add_done_callback(lambda _: pause.end())
     fiber.wait_for(pause)
     return future.result()

@@ -1,26 +1,34 @@
-"""Passes requests from application threads to the holder of the I/O lock (io_lock.py), and returns the results.
+"""Passes requests from threads and fibers to a node's event loop, and returns the results.
 
-A commit costs one `deque.append` and, unless it runs inline, one lock to sleep on. `Event` and `Future` are built on
+A commit costs one `deque.append` and one lock to sleep on. `Event` and `Future` are built on
 condition variables and cost several times as much.
 """
 
-import asyncio
-import contextlib
 import threading
 from collections import deque
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final, TypeVar
 
 from greenlet import getcurrent
 
 from exdbsql.cluster.threads.fibers import Fiber
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.errors import ClusterStoppedError
+from exdbsql.schema.errors import ClusterStoppedError, InternalError
+
+Item = TypeVar("Item")
 
 LOOK_UP_S: Final = 1.0
 """A sleeping thread sees for itself after so long whether its result is there: whoever was about to wake it may have been hit by Ctrl-C."""
 
+listener_threads: Final[set[int]] = set()
+"""The threads that run a node's event loop. Only fibers may wait in them."""
+
 _new_lock: Final = threading.Lock
+
+
+def refuse_to_block_listener() -> None:
+    """Raise InternalError in a listener's thread, where a wait for the node would never end."""
+    if threading.get_ident() in listener_threads:
+        raise InternalError("a blocking call was made in the event loop of a node")
 
 
 class Call:
@@ -59,6 +67,9 @@ class Call:
         fiber = getcurrent()
         if type(fiber) is Fiber:
             return fiber.wait_for(self, timeout_s)
+        if self._done or timeout_s == 0:
+            return self._done
+        refuse_to_block_listener()
         if not self._lock.acquire(True, -1 if timeout_s is None else max(0.0, timeout_s)):  # by name it takes longer
             return self._done
         self._lock.release()
@@ -85,11 +96,10 @@ class WakeupQueue:
         tell: tells it.
     """
 
-    __slots__ = ("_sleepers", "_watchers", "awaited", "held", "tell", "waking", "woken")
+    __slots__ = ("_sleepers", "awaited", "held", "tell", "waking", "woken")
 
     def __init__(self) -> None:
         self._sleepers: deque[Submission] = deque()
-        self._watchers: deque[Callable[[], object]] = deque()
         self.tell: Callable[[], object] = lambda: None
         self.held = self.waking = self.awaited = False
         self.woken = 0
@@ -100,20 +110,8 @@ class WakeupQueue:
         if not self.held:
             self.notify()
 
-    def add_watcher(self, watcher: Callable[[], object]) -> None:
-        """Queue a fiber's watcher. The watchers of a turn are called together, so that their loop wakes once."""
-        self._watchers.append(watcher)
-        if not self.held:
-            self.notify()
-
     def notify(self) -> None:
-        """Wake the next thread that is still sleeping, and all fibers."""
-        while self._watchers:
-            try:
-                watcher = self._watchers.popleft()
-            except IndexError:  # another thread was quicker
-                break
-            watcher()
+        """Wake the next thread that is still sleeping."""
         while self._sleepers:
             try:
                 sleeper = self._sleepers.popleft()
@@ -136,49 +134,39 @@ class Submission(Call):
     Attributes:
         number: what the replica calls it, 0 before it has got it.
         awake: nobody sleeps on it any more; with a wakeup queue, whoever did has woken the next, or is about to.
-        of_fiber: who waits for it is a fiber.
+        locks: the locks that the commit releases, for :meth:`Proposals.submit`.
     """
 
-    __slots__ = ("_wakeups", "awake", "command", "number", "of_fiber")
+    __slots__ = ("_wakeups", "awake", "command", "locks", "number")
 
-    def __init__(self, command: bytes, wakeups: WakeupQueue | None = None) -> None:
-        """With a wakeup queue the thread that waits is woken in its turn, and has to call `leave` in any case; without,
-        at once.
-        """
+    def __init__(self, command: bytes, wakeups: WakeupQueue | None = None, locks: Any = None) -> None:
+        """With a wakeup queue, a waiting thread is woken in its turn and must call `leave` in any case."""
         super().__init__()
         self.command = command
+        self.locks = locks
         self.number = 0
         self.awake = False
-        self.of_fiber = type(getcurrent()) is Fiber  # `fibers.current`, which cannot be compiled
-        self._wakeups = wakeups
+        self._wakeups = None if type(getcurrent()) is Fiber else wakeups
 
     def settle(self, result: object) -> None:
         """Give the result, an exception for a failure; the first one counts."""
-        if self._wakeups is None:
-            super().settle(result)
-        elif not self._done:
+        if not self._done:
             self._result = result
             self._done = True  # before `watcher` is read: whoever sets that looks here afterwards
-            if self.of_fiber or self.awake:
+            if self._wakeups is None or self.awake:
                 self._lock.release()
             else:
                 self._wakeups.add(self)
             watcher = self.watcher
             if watcher is not None:
-                self._wakeups.add_watcher(watcher)
+                watcher()
 
     def wait(self, timeout_s: float | None = None) -> bool:
         """Wait for the result. Return False on timeout."""
-        if self.awake and self._done:  # its thread has carried it through
-            return True
-        if timeout_s is not None or self.of_fiber:
+        if timeout_s is not None or type(getcurrent()) is Fiber:
             return super().wait(timeout_s)
-        if self._wakeups is None:  # it may be waited for again, and by a fiber
-            while not super().wait(LOOK_UP_S):
-                pass
-        else:
-            while not (self._lock.acquire(True, LOOK_UP_S) or self._done):
-                pass
+        while not super().wait(LOOK_UP_S):
+            pass
         return True
 
     def abandon(self, told: Callable[[object], object]) -> None:
@@ -193,7 +181,7 @@ class Submission(Call):
 
     def leave(self) -> None:
         """The thread no longer sleeps, whatever the reason: it has the result, or was interrupted."""
-        if self._wakeups is not None and not self.of_fiber:
+        if self._wakeups is not None:
             self.awake = True
             self._wakeups.notify()
 
@@ -214,102 +202,68 @@ class Request(Call):
 
 
 class RequestQueue:
-    """What application threads ask of the node: commands for whoever holds the I/O lock, and requests for the
-    listener's thread.
+    """The commands and requests that wait for a node's event loop.
 
-    Before the listener runs, requests wait; after it has ended, they are settled with an error.
+    Before the listener runs, they wait. After it has ended, they are settled with an error.
 
     Attributes:
-        expecting: commands wait, because answers to earlier ones are due: then they leave together.
-        notified: whoever waits under the I/O lock has been told of commands, and has not looked since.
+        commands, requests: the queues. Only the loop removes items, until it has ended.
+        expecting: the loop holds commands back and will look again by itself, so new ones need not wake it.
     """
 
     def __init__(self) -> None:
-        self._submissions: deque[Submission] = deque()
-        self._requests: deque[Request] = deque()
-        self._signalled = False
-        self.expecting = self.notified = False
-        self._loop: asyncio.AbstractEventLoop | None = None
-        self._open: Callable[[], None] = lambda: None
-        self._closed = False
-        self._guard = new_lock()
+        self.commands: deque[Submission] = deque()
+        self.requests: deque[Request] = deque()
+        self.expecting = self._signalled = self._closed = False
+        self._post_handler: Callable[[], object] = lambda: None
 
     def put(self, item: Submission | Request) -> None:
-        """Give the listener something to do, and wake it. Never blocks."""
+        """Give the loop something to do. Never blocks."""
         if isinstance(item, Submission):
-            self._submissions.append(item)
+            self.commands.append(item)  # before the flags are read: the loop resets them and then looks here
+            if self.expecting and not self._closed:
+                return
         else:
-            self._requests.append(item)  # before `_signalled` is read: whoever resets it takes this request too
+            self.requests.append(item)
         self.wake()
 
-    def leave(self, submission: Submission) -> None:
-        """Queue a command without a wakeup. The caller must try the I/O lock next."""
-        self._submissions.append(submission)
-        if self._closed:
-            with self._guard:
-                self._settle_all()
-
-    @property
-    def is_empty(self) -> bool:
-        """Whether there are no commands."""
-        return not self._submissions
-
-    @property
-    def has_submissions(self) -> bool:
-        """Whether there are commands that should not wait."""
-        return not self.expecting and bool(self._submissions)
-
-    @property
-    def has_requests(self) -> bool:
-        """Whether requests wait for the listener."""
-        return bool(self._requests)
-
-    def look(self) -> None:
-        """Handle the queue if it holds commands. Call it in the listener thread."""
-        if self._submissions and not self.expecting:
-            self._open()
-
     def wake(self) -> None:
-        """Wake the listener to check the queue."""
-        if self._signalled:
-            return
-        self._signalled = True
-        with self._guard:
-            if self._closed:
-                self._settle_all()
-            elif self._loop is not None:
-                with contextlib.suppress(RuntimeError):  # the loop is closed already: `close` follows, and settles this
-                    self._loop.call_soon_threadsafe(self._open)
+        """Have the handler called in this turn or the next. Repeated calls are coalesced."""
+        if self._closed:
+            self._settle_all()
+        elif not self._signalled:
+            self._signalled = True
+            self._post_handler()
 
-    def attach(self, loop: asyncio.AbstractEventLoop, handle_requests: Callable[[], None]) -> None:
-        """From now on `handle_requests` is called in `loop` when requests are there, and once at the beginning."""
-        with self._guard:
-            self._loop, self._open = loop, handle_requests
-            self._signalled, self.notified = True, False
-            loop.call_soon(handle_requests)
+    def attach(self, post_handler: Callable[[], object]) -> None:
+        """Set the function that posts the handler to the loop, and call it. The handler must call `take_requests`."""
+        self._post_handler, self._signalled = post_handler, True
+        post_handler()
 
     def take_commands(self) -> list[Submission]:
         """Remove and return the queued commands."""
-        taken = []
-        while self._submissions:
-            taken.append(self._submissions.popleft())
-        return taken
+        return _take_all(self.commands)
 
     def take_requests(self) -> list[Request]:
-        """Remove and return the queued requests. A later request wakes the loop again."""
+        """Remove and return the queued requests. A later item wakes the loop again."""
         self._signalled = False
-        taken = []
-        while self._requests:
-            taken.append(self._requests.popleft())
-        return taken
+        return _take_all(self.requests) if self.requests else []
 
     def close(self) -> None:
         """The loop ends: nobody will take requests any more."""
-        with self._guard:
-            self._closed = True
-            self._loop = None
-            self._settle_all()
+        self._closed = True
+        self._settle_all()
 
     def _settle_all(self) -> None:
         for item in (*self.take_requests(), *self.take_commands()):
             item.settle(ClusterStoppedError("the cluster runtime of this node has stopped"))
+
+
+def _take_all(queue: deque[Item]) -> list[Item]:
+    taken = []
+    try:
+        while queue:
+            taken.append(queue.popleft())
+    except IndexError:  # after the end, another thread was quicker
+        pass
+    return taken

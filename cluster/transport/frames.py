@@ -4,7 +4,7 @@ Two nodes keep a *control* connection in each direction and open *bulk* connecti
 queues behind a snapshot. Each node reconnects its own outgoing connections, so simultaneous dialling needs no rule.
 
 The dialling node sends; the other answers only the handshake and pings. With direct polling
-(cluster/threads/polled_connections.py), both send on the control connection dialled by the lower id, so replies carry
+(cluster/threads/event_loop.py), both send on the control connection dialled by the lower id, so replies carry
 the TCP acknowledgements. This does not apply to TLS, which asyncio cannot half-close (``Link.close``).
 
 The content after the kind is:

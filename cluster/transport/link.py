@@ -9,17 +9,18 @@ A pong echoes its ping's number, which distinguishes it from older pongs.
 
 import asyncio
 import logging
+import os
 import socket
 import struct
 import sys
+from collections.abc import Callable
 from contextlib import suppress
 from time import monotonic
 from typing import Any, Final, Protocol, cast
 
-from exdbsql.cluster.threads.io_lock import IoLock
-from exdbsql.cluster.threads.polled_connections import PolledConnections
-from exdbsql.cluster.threads.socket_calls import send
-from exdbsql.cluster.transport.frames import CONSENSUS, PING, PONG
+from exdbsql.cluster.threads.event_loop import READ_BYTES, EventLoop, Selector
+from exdbsql.cluster.threads.strand import Strand
+from exdbsql.cluster.transport.frames import PING, PONG
 from exdbsql.cluster.transport.secret import Proof
 from exdbsql.cluster.transport.wire import Frame, FrameReader, encode_frame
 from exdbsql.schema.errors import ProtocolError
@@ -60,40 +61,35 @@ class Traffic:
 
 
 class Turn:
-    """When links send what they hold: at the end of this turn of the event loop, or when whoever holds them says so.
+    """Connects the links of a node to its event loop. They send what they hold at the end of the loop's turn.
 
-    Holding saves one turn (and its system call) for each message that is answered.
+    Attributes:
+        strand: runs what the links tell their owner.
+        selector: that of the loop, or None for a plain asyncio loop.
     """
 
-    __slots__ = ("_held", "_loop", "_waiting")
+    __slots__ = ("_at_end", "_waiting", "selector", "strand")
 
-    def __init__(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        self._held = False
+    def __init__(self, strand: Strand | None = None) -> None:
+        loop = asyncio.get_running_loop()
+        self.strand = strand or Strand()
+        self.selector = loop.selector if isinstance(loop, EventLoop) else None
+        self._at_end: Callable[[Callable[[], None]], object] = (
+            loop.call_soon if self.selector is None else self.selector.at_end.append
+        )
         self._waiting: list[Link] = []
 
-    def hold(self) -> None:
-        """Buffer all output until `flush` or `let_go`."""
-        self._held = True
-
     def flush(self) -> None:
-        """Send the buffered output."""
-        waiting, self._waiting = self._waiting, []
-        for link in waiting:
-            link.flush()
-
-    def let_go(self) -> None:
-        """Send the buffered output and stop buffering."""
-        self._held = False
-        if self._waiting:
-            self.flush()
+        """Send the buffered output now."""
+        waiting = self._waiting
+        while waiting:
+            waiting.pop(0).flush()
 
     def add(self, link: "Link") -> None:
         """A link has something to send."""
-        if self._held:
-            self._waiting.append(link)
-        else:
-            self._loop.call_soon(link.flush)
+        if not self._waiting:
+            self._at_end(self.flush)
+        self._waiting.append(link)
 
 
 class LinkOwner(Protocol):
@@ -152,12 +148,11 @@ class Link(asyncio.Protocol):
         self._unsent: list[bytes] = []
         self._pings = 0
         self._unsent_before = 0
-        self._io_lock: IoLock | None = None
-        self._polled: PolledConnections | None = None
+        self._run = turn.strand.run
+        self._polled_by: Selector | None = None
         self._descriptor = -1
-        self._backlog: list[bytes] = []
-        self._read_size = 256 * 1024
-        self._lingers = False
+        self._read_size = READ_BYTES
+        self._lingers = self._is_deaf = False
         self._is_clear = False
         """It is a polled connection that is open, and asyncio holds nothing of it to send: so that need not be asked for each frame."""
 
@@ -177,7 +172,7 @@ class Link(asyncio.Protocol):
         """What the operating system has not taken yet."""
         if self._transport is None or self._is_clear:
             return 0
-        return self._transport.get_write_buffer_size() + sum(map(len, self._backlog))
+        return self._transport.get_write_buffer_size()
 
     def has_drained(self) -> bool:
         """Whether the peer has read queued data since the last call.
@@ -215,73 +210,57 @@ class Link(asyncio.Protocol):
             if size:
                 sock.setsockopt(socket.SOL_SOCKET, option, size)
 
-    def enable_direct_polling(self, io_lock: IoLock) -> None:
-        """After the handshake, route the output of inline commits to asyncio in the listener thread."""
-        self._io_lock = io_lock
-
-    def poll_directly(self, io_lock: IoLock, polled: PolledConnections) -> None:
-        """After the handshake, let the holder of the I/O lock read and write this unencrypted connection directly."""
-        assert self._transport is not None
-        self._io_lock, self._polled = io_lock, polled
-        self._descriptor = self._transport.get_extra_info("socket").fileno()
-        self._transport.pause_reading()
-        polled.add(self._descriptor, self)
+    def poll_directly(self, selector: Selector) -> None:
+        """After the handshake, read and write this unencrypted connection without asyncio."""
+        if self.is_open:
+            self._polled_by, self._descriptor = selector, self.transport.get_extra_info("socket").fileno()
+            selector.peers[self._descriptor] = self.hear
 
     def hear(self) -> None:
         """Read the available data or the end of the stream."""
-        if not self.is_open:
+        try:
+            data = os.read(self._descriptor, self._read_size)
+        except BlockingIOError:
             return
-        assert self._polled is not None
-        data = self._polled.receive(self._descriptor, self._read_size)
-        if data is None:
-            return
+        except OSError:
+            data = b""
         if data:
             self.data_received(data)
         else:
-            self._give_up()
+            self._stop_polling()
+            self.transport.abort()
 
-    def _give_up(self) -> None:
-        """The connection is broken; it is closed in the listener's thread."""
-        assert self._io_lock is not None
-        if self._polled is not None:
-            self._polled.remove(self._descriptor)
-        self._io_lock.later(self.abort)
+    def _stop_polling(self) -> None:
+        if self._polled_by is not None:
+            del self._polled_by.peers[self._descriptor]
+        self._polled_by, self._descriptor, self._is_clear = None, -1, False
 
     def data_received(self, data: bytes) -> None:
         self._traffic.received += len(data)
         self.last_heard = monotonic()
+        self._run(self._take, data)
+
+    def _take(self, data: bytes) -> None:
+        """Handle the frames. If the strand was busy, the other end may have closed the connection since."""
         try:
             for frame in self.reader.feed(data):
-                self._take(frame)
+                kind: int = frame[0]
+                if self._is_deaf:
+                    continue
+                if kind == PING and self.was_admitted:
+                    self.send([PONG, *frame[1:2]])
+                elif kind == PONG and self.was_admitted:
+                    if len(frame) > 1 and type(frame[1]) is int:
+                        self.last_pong = frame[1]
+                else:
+                    self._owner.frame_received(self, frame)
         except ProtocolError as error:
             self.problem = error
             if self.incarnation:
                 log.warning("closing the connection with %s: %s", self.peer_name, error.message)
-            if self._io_lock is None:
-                self.abort()
-            else:
-                self._give_up()
-
-    def _take(self, frame: Frame) -> None:
-        if not self.is_open:
-            return
-        kind: int = frame[0]
-        if kind == PING and self.was_admitted:
-            self.send([PONG, *frame[1:2]])
-        elif kind == PONG and self.was_admitted:
-            if len(frame) > 1 and type(frame[1]) is int:
-                self.last_pong = frame[1]
-        elif kind != CONSENSUS and self._io_lock is not None and self._io_lock.is_inline:
-            self._io_lock.later(self._take_in_listener, frame)
-        else:
-            self._owner.frame_received(self, frame)
-
-    def _take_in_listener(self, frame: Frame) -> None:
-        """A frame for the listener's thread, which a committing thread has read."""
-        try:
-            self._take(frame)
-        except ProtocolError as error:
-            log.warning("closing the connection with %s: %s", self.peer_name, error.message)
+            self.abort()
+        except Exception:
+            log.exception("internal error while reading from %s", self.peer_name)
             self.abort()
 
     def send(self, frame: list[Any]) -> None:
@@ -302,22 +281,20 @@ class Link(asyncio.Protocol):
         self.close()
 
     def close(self) -> None:
-        """Close after all output is sent. Reading stops now, or polling would report incoming data repeatedly.
+        """Close after all output is sent. Frames that arrive from now on are ignored.
 
         The other end may be sending on a polled connection. A socket that is closed answers that by a reset, and drops
         what it has not delivered (RFC 9112, 9.6): so only this direction ends at first, and asyncio reads on.
         """
         self.flush()
-        self._is_clear = False
-        self._write_backlog()
-        if self._polled is not None:
-            self._polled.remove(self._descriptor)
+        self._is_deaf = True
+        if self._polled_by is not None:
+            self._stop_polling()
             self._lingers = True
             with suppress(OSError):  # broken already
                 self.transport.write_eof()
-            self.transport.resume_reading()
             self.closed.get_loop().call_later(LINGER_S, self.transport.close)
-        elif self._transport is not None:
+        elif self._transport is not None and not self._lingers:
             self._transport.close()
 
     def ping(self) -> int:
@@ -338,42 +315,33 @@ class Link(asyncio.Protocol):
             if not data:
                 return
         self._is_clear = False
-        self._backlog.append(data)  # behind what may wait there
-        if self._io_lock is not None and self._io_lock.is_inline:
-            self._io_lock.later(self._write_backlog)
-        else:
-            self._write_backlog()
-
-    def _write_now(self, data: bytes) -> bytes:
-        """Hand a polled connection's bytes to the operating system; what it did not take."""
-        assert self._transport is not None
-        if not self._is_clear:
-            if self._backlog or self._transport.get_write_buffer_size() or self._transport.is_closing():
-                return data
-            self._is_clear = True
-        sent = send(self._descriptor, data)
-        if sent is None:  # broken: `hear` finds that out, behind the last words of the other end
-            with suppress(OSError):
-                self._transport.get_extra_info("socket").shutdown(socket.SHUT_RDWR)
-            return b""
-        return b"" if sent == len(data) else data[sent:]
-
-    def _write_backlog(self) -> None:
-        """In the listener's thread: leave to asyncio what is to be sent."""
-        data = b"".join(self._backlog)
-        self._backlog.clear()
-        if self._transport is None or not data:
-            return
         self._transport.write(data)
         if self._transport.get_write_buffer_size() > UNSENT_LIMIT:
             log.warning("closing the connection with %s: the peer is not reading", self.peer_name)
             self.abort()
 
+    def _write_now(self, data: bytes) -> bytes:
+        """Hand a polled connection's bytes to the operating system; what it did not take."""
+        assert self._transport is not None
+        if not self._is_clear:
+            if self._transport.get_write_buffer_size() or self._transport.is_closing():
+                return data
+            self._is_clear = True
+        try:
+            sent = os.write(self._descriptor, data)
+        except BlockingIOError:
+            return data
+        except OSError:  # broken: `hear` finds that out, behind the last words of the other end
+            with suppress(OSError):
+                self._transport.get_extra_info("socket").shutdown(socket.SHUT_RDWR)
+            return b""
+        return b"" if sent == len(data) else data[sent:]
+
     def abort(self) -> None:
         """Close at once; what was not sent is lost."""
-        self._is_clear = False
+        self._stop_polling()
+        self._is_deaf = True
         self._unsent.clear()
-        self._backlog.clear()
         if self._transport is not None:
             self._transport.abort()
 
@@ -382,10 +350,11 @@ class Link(asyncio.Protocol):
         self.problem = ConnectionResetError("it closed the connection")
 
     def connection_lost(self, error: Exception | None) -> None:
-        if self._polled is not None:
-            self._polled.remove(self._descriptor)
-        self._descriptor, self._is_clear = -1, False
+        self._stop_polling()
         self.problem = self.problem or error
+        self._run(self._report_closed)
+
+    def _report_closed(self) -> None:
         if not self.closed.done():
             self.closed.set_result(None)
             self._owner.link_closed(self)
@@ -397,7 +366,7 @@ class BufferedLink(Link, asyncio.BufferedProtocol):
     def __init__(self, owner: LinkOwner, traffic: Traffic, turn: Turn, dialled: bool, level: int, size: int) -> None:
         super().__init__(owner, traffic, turn, dialled, level)
         self.buffer = bytearray(size)
-        self._read_size = size
+        self._read_size = min(size, READ_BYTES)
 
     def get_buffer(self, sizehint: int) -> bytearray:
         """Where asyncio puts what it reads."""

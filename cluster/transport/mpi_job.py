@@ -1,7 +1,7 @@
 """This process's membership in an MPI job. No other module imports mpi4py or calls MPI.
 
-**Threads.** mpi4py requests the highest thread level. After setup, only the listener calls MPI; there are no inline
-commits. ``MPI_THREAD_SERIALIZED`` suffices unless the application also calls MPI while the node listens, which requires
+**Threads.** mpi4py requests the highest thread level. After setup, only the listener calls MPI.
+``MPI_THREAD_SERIALIZED`` suffices unless the application also calls MPI while the node listens, which requires
 ``MPI_THREAD_MULTIPLE``. At lower levels, ``listen()`` must run in the thread that initialised MPI. All calls are
 non-blocking.
 

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from exdbsql.cluster.parameters import rank_of
-from exdbsql.cluster.threads.fine_timer import FineTimer
+from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.transport.mpi_job import PARTING_S, Arrival, MpiJob
 from exdbsql.cluster.transport.mpi_stream import ACCEPTED, DATA, END, GONE, HEADER, OPEN, MpiStream, read_header
 from exdbsql.cluster.transport.process_wakeup import ProcessWakeup
@@ -72,7 +72,10 @@ class MpiNetwork:
         self._busy: dict[MpiStream, None] = {}
         self._arriving: dict[int, deque[Arrival]] = {}
         """By rank, a message that is not there as a whole, and what came behind it."""
-        self._timer = FineTimer(self._look)
+        self._timer: asyncio.TimerHandle | None = None
+        self._is_finished = False
+        if isinstance(self.loop, EventLoop):
+            self.loop.selector.is_precise = True
         self._wakeup = ProcessWakeup(lambda: self._look(FETCHES))
         self._far: set[int] = set()
         """Ranks of other machines that there are connections with."""
@@ -122,7 +125,9 @@ class MpiNetwork:
         deadline = self.loop.time() + PARTING_S
         while self._streams and self.loop.time() < deadline:
             await asyncio.sleep(SHORTEST_S)
-        self._timer.close()
+        self._is_finished = True
+        if self._timer is not None:
+            self._timer.cancel()
         self._wakeup.close()
         self.job.give_back()
 
@@ -187,7 +192,10 @@ class MpiNetwork:
 
     def _look_within(self, seconds: float) -> None:
         self._look_at = self.loop.time() + seconds
-        self._timer.set(seconds)
+        if self._timer is not None:
+            self._timer.cancel()
+        if not self._is_finished:
+            self._timer = self.loop.call_at(self._look_at, self._look)
 
     def _look(self, fetches: int = 1) -> None:
         """Take in what has come, go on with what is to leave, and say when to look again."""

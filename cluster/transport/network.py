@@ -23,7 +23,7 @@ class Network(Protocol):
     @property
     def supports_direct_polling(self) -> bool:
         """Whether connections are plain sockets, which a committing thread may read and write
-        (``cluster/threads/polled_connections.py``).
+        (``cluster/threads/event_loop.py``).
         """
         ...
 

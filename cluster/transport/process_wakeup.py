@@ -9,9 +9,8 @@ import secrets
 import socket
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
-
-from exdbsql.cluster.threads.socket_calls import receiver, send
 
 _SIZE: Final = 8
 
@@ -28,7 +27,6 @@ class ProcessWakeup:
         self.name = b""
         self._loop = asyncio.get_running_loop()
         self._heard = heard
-        self._receive = receiver(_SIZE)
         self._buttons: dict[int, socket.socket] = {}
         self._wakeup: socket.socket | None = None
         if sys.platform == "linux":
@@ -39,8 +37,9 @@ class ProcessWakeup:
 
     def _notify(self) -> None:
         assert self._wakeup is not None
-        while self._receive(self._wakeup.fileno(), _SIZE):
-            pass
+        with suppress(OSError):
+            while self._wakeup.recv(_SIZE):
+                pass
         self._heard()
 
     def learn(self, rank: int, name: bytes) -> bool:
@@ -61,7 +60,10 @@ class ProcessWakeup:
     def notify(self, rank: int) -> bool:
         """Wake a process, or return False if that is impossible. A process with pending wakeups needs no more."""
         button = self._buttons.get(rank)
-        return button is not None and send(button.fileno(), b"!") is not None
+        try:
+            return button is not None and button.send(b"!") > 0
+        except OSError as error:
+            return isinstance(error, BlockingIOError)
 
     def close(self) -> None:
         """Close the wakeup socket."""

@@ -27,8 +27,8 @@ from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.parameters import TcpParameters
-from exdbsql.cluster.threads.io_lock import IoLock
-from exdbsql.cluster.threads.polled_connections import PolledConnections
+from exdbsql.cluster.threads import event_loop
+from exdbsql.cluster.threads.strand import Strand
 from exdbsql.cluster.transport.frames import AUTH, CONTROL, DISCOVER, HELLO, REFUSED, WELCOME, bulk_channel
 from exdbsql.cluster.transport.handshake import (
     Hello,
@@ -137,7 +137,7 @@ class TcpTransport:
         send_buffer: int = 0,
         receive_buffer: int = 0,
         pool: int = 1,
-        direct_polling: tuple[IoLock, PolledConnections] | None = None,
+        strand: Strand | None = None,
         network: Network | None = None,
         *,
         listen: str | None = None,
@@ -145,7 +145,7 @@ class TcpTransport:
         secret: str | None = None,
         secret_required: bool = True,
     ) -> None:
-        """`direct_polling`: by whom control connections are read and written; by asyncio where not given.
+        """`strand`: runs all calls of `owner` and `acceptor` that change their state.
 
         `network`: sockets by default. `configured`: the addresses of ``ClusterParams.nodes``. The other keyword
         arguments are those of ``ClusterParams``.
@@ -161,11 +161,10 @@ class TcpTransport:
         self.pool = pool
         self._receive_buffer = receive_buffer
         self._network: Network = network or Sockets(parameters)
-        self._direct_polling = (
-            direct_polling if self._network.supports_direct_polling and PolledConnections.available else None
-        )
         self.traffic = Traffic()
-        self.turn = Turn()
+        self.turn = Turn(strand)
+        is_direct = self._network.supports_direct_polling and event_loop.HAS_EPOLL
+        self._direct_polling = self.turn.selector if is_direct else None
         self._owner = owner
         self._acceptor = acceptor
         self._loop = asyncio.get_running_loop()
@@ -192,7 +191,7 @@ class TcpTransport:
         except OSError as error:
             raise _unusable_address(self.node_id, self._listen, error) from error
         self._watch_due = self._loop.time() + self._watch_interval
-        self._loop.call_at(self._watch_due, self._watch)
+        self._loop.call_at(self._watch_due, self.turn.strand.run, self._watch)
 
     async def close(self) -> None:
         """Send what is waiting, then close everything."""
@@ -232,10 +231,7 @@ class TcpTransport:
         if not cluster_id or peer.cluster_id in (0, cluster_id):
             return
         for link in peer.links():
-            if self._direct_polling is not None and self._direct_polling[0].is_inline:
-                self._direct_polling[0].later(link.abort)
-            else:
-                link.abort()
+            link.abort()
 
     def forget(self, node_id: int) -> None:
         """Stop connecting to this node. Existing connections stay open, and the node is dialled back until they end."""
@@ -330,9 +326,6 @@ class TcpTransport:
     def _keep_dialling(self, peer: Peer, channel: str) -> None:
         task = peer.dialling.get(channel)
         if self._closing or (task is not None and not task.done()) or not peer.addresses():
-            return
-        if self._direct_polling is not None and self._direct_polling[0].is_inline:
-            self._direct_polling[0].later(self._keep_dialling, peer, channel)
             return
         peer.dialling[channel] = self._spawn(self._dial_for_ever(peer, channel))
 
@@ -617,6 +610,9 @@ class TcpTransport:
                 self._refuse(link, refuse_duplicate(hello, addr, self._acceptor.own_hello(CONTROL)), hello.node_id)
                 return
             await asyncio.sleep(POLL_S)
+        self.turn.strand.run(self._judge_again, link, hello)
+
+    def _judge_again(self, link: Link, hello: Hello) -> None:
         link.deciding = False
         if link.is_open:
             refusal = self._acceptor.judge(hello)
@@ -635,9 +631,7 @@ class TcpTransport:
         link.was_admitted = True
         link.reader.limit = FRAME_LIMIT
         if self._direct_polling is not None and hello.channel == CONTROL:
-            link.poll_directly(*self._direct_polling)
-        elif self._direct_polling is not None:
-            link.enable_direct_polling(self._direct_polling[0])
+            link.poll_directly(self._direct_polling)
         peer = self._peer(hello.node_id)
         peer.incarnation = hello.incarnation
         peer.cluster_id = hello.cluster_id if hello.running and not self._acceptor.own_hello(CONTROL).cluster_id else 0
@@ -690,7 +684,7 @@ class TcpTransport:
             if longest_ms and peer.up:  # said once, however many connections there are
                 log.warning("node %d has been silent for %d ms: closing its connections", peer.node_id, int(longest_ms))
         self._watch_due = now + self._watch_interval
-        self._loop.call_at(self._watch_due, self._watch)
+        self._loop.call_at(self._watch_due, self.turn.strand.run, self._watch)
 
     def _watch_link(self, link: Link, silent_ms: float) -> float:
         """For how long a connection was silent that is closed for it, in ms; else 0."""

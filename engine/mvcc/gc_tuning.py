@@ -15,13 +15,12 @@ import gc
 from collections.abc import Collection
 from typing import Any, Final
 
-from exdbsql.schema.base.gc_untracking import IS_QUICK, untrack, untrack_each
+from exdbsql.schema.base.gc_untracking import untrack, untrack_each
 
 __all__ = ["BULK", "MANY", "untrack", "untrack_each", "untrack_rows"]
 
 BULK: Final = 64
-"""So many rows are left to one collection of the youngest generation, 2 to 12 µs; to untrack each costs 0.13. Not in the compiled build,
-where that is the quicker way for any number."""
+"""So many rows are left to one collection of the youngest generation, 2 to 12 µs; to untrack each costs 0.13."""
 
 MANY: Final = 500
 """Where rows come into a table, fewer are looked at one by one: whoever made them may have left that to us. Of more the collector
@@ -30,7 +29,7 @@ has met nearly all by itself, after each 700."""
 
 def untrack_rows(rows: Collection[Any]) -> None:
     """Untrack rows by the cheapest method for their number. The caller must hold no lock."""
-    if IS_QUICK or len(rows) < BULK or gc.get_count()[1] > gc.get_threshold()[1]:
+    if len(rows) < BULK or gc.get_count()[1] > gc.get_threshold()[1]:
         # Where the older generations' turn has come, a collection of the youngest would put that off each time.
         untrack_each(rows)
     elif gc.isenabled():

@@ -16,8 +16,10 @@ A sequence created in a transaction is private until the commit, which also carr
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from operator import attrgetter, length_hint
+from threading import Lock
 from typing import Final, Protocol
 
 from exdbsql.schema.base.locks import new_lock
@@ -136,6 +138,8 @@ class SequenceValues:
         self._blocks: dict[int, _Block] = {}
         self._lock = new_lock()
         self._asking = new_lock()
+        self.holding: Callable[[Lock], AbstractContextManager[object]] = lambda lock: lock
+        """Returns what holds `_asking`. In a cluster, its holder waits for an event loop, which must not block on it."""
 
     @property
     def upcoming(self) -> dict[int, int]:
@@ -214,7 +218,7 @@ class SequenceValues:
                 return first
             value = self._from_block(sequence)
         while value is None:
-            with self._asking:  # one thread fetches a block, the others wait for it
+            with self.holding(self._asking):  # one thread fetches a block, the others wait for it
                 with self._lock:
                     value = self._from_block(sequence)
                     used_up = self._blocks.get(sequence.id) or _Block()
@@ -248,7 +252,7 @@ class SequenceValues:
                     number = min(number, kept.left)
                     kept.left -= number
                     return self._take(sequence, number)
-            with self._asking:  # one thread writes, the others wait for it
+            with self.holding(self._asking):  # one thread writes, the others wait for it
                 with self._lock:
                     if kept.left or self._kept.get(sequence.id) is not kept:
                         continue

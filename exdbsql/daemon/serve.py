@@ -1,18 +1,21 @@
 """``exdbsql serve``: runs a node's cluster listener and SQL service.
 
-Client ports are bound first, so a conflict is found before other nodes see this one. The listener runs in a thread.
-If it ends (duplicate node id, different dictionary, stopped cluster), the process exits with the reason.
+Client ports are bound first, so a conflict is found before other nodes see this one. The listener runs in the
+service's event loop. If it ends (duplicate node id, different dictionary, stopped cluster), the process exits with the
+reason.
 
 On SIGTERM, SIGINT or SIGHUP, the service cancels statements, rolls back transactions and notifies clients. The node
 then transfers leadership and leaves, so the others need not wait for a timeout.
 """
 
+import asyncio
 import gc
 import os
 import signal
 import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
 from queue import Empty, SimpleQueue
 from types import FrameType
@@ -94,6 +97,7 @@ class NodeProcess:
         # An Event has a lock, on which a signal that comes beside another one would wait for ever.
         self._end: SimpleQueue[None] = SimpleQueue()
         self._failure: BaseException | None = None
+        self._listening: Future[None] | None = None
         self.http: HttpService | None = None
         policy = auth_policy(config)
         self.database = open_configured(config, self._notify)
@@ -132,24 +136,25 @@ class NodeProcess:
         self.service.max_connections = min(wanted, max(sockets - pending.limit, 1))
         with _signals(self._stop_on_signal):
             self.service.start()
-            listener = threading.Thread(target=self._listen, name="exdbsql-listener", daemon=True)
             try:
                 self._start_http()
                 self._greet()
                 if self.database.replication is not None:
-                    listener.start()
+                    self._listening = asyncio.run_coroutine_threadsafe(self._listen(), self.service.loop)
                 with running(*self._schedules):
                     self._wait_for_end()
             finally:
                 if self.http is not None:
                     self.http.begin_shutdown()
-                self.service.stop()
-                self.database.close()
-                if listener.ident is not None:
-                    listener.join(10.0)
+                self.service.stop(self._close_database)
         if self._failure is not None:
             raise self._failure
         self._say(f"{self._name} has stopped")
+
+    def _close_database(self) -> None:
+        self.database.close()
+        if self._listening is not None:
+            wait([self._listening], 10.0)
 
     def _start_http(self) -> None:
         section = self._config.http
@@ -186,10 +191,10 @@ class NodeProcess:
             for line in self._greeting(self.service.address):
                 self._say(line)
 
-    def _listen(self) -> None:
+    async def _listen(self) -> None:
         assert self.database.replication is not None
         try:
-            self.database.replication.node.listen()
+            await self.database.replication.listen_beside(self.service.fibers)
         except BaseException as error:  # noqa: BLE001 - whatever it is, it ends the process, which raises it
             self._failure = error
         finally:

@@ -528,6 +528,11 @@ class NodeStorage:
             return not self._replication.keeps_rows
         return not self.is_alone and self._checkpoints.is_due and not self.engine.exchange.delays_checkpoint
 
+    @property
+    def is_checkpointing(self) -> bool:
+        """Whether a checkpoint is under way."""
+        return self._checkpoints.is_under_way
+
     def end(self, checkpoint: Callable[[], Checkpoint | None]) -> None:
         """Replace the records of large exchanges by a checkpoint, so that the next start need not replay them."""
         if self.engine.exchange.has_logged_pieces and not (self.is_alone or self._is_replaced):

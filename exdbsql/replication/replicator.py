@@ -26,7 +26,7 @@ from exdbsql.cluster.features import LEVEL_2_DDL
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
-from exdbsql.cluster.threads.fibers import without_yielding
+from exdbsql.cluster.threads.fibers import Fibers, holding, within_statement
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.compat.index_rules import depends_on_level
@@ -49,6 +49,7 @@ from exdbsql.replication.sql_addresses import SqlAddresses
 from exdbsql.replication.state_machine import (
     ReplicatedStateMachine,
     closing_command,
+    is_brief,
     transaction_command,
     with_notifications,
 )
@@ -112,6 +113,7 @@ class Replication:
         self._builds = BuildService(engine, self.log, self.log.backup_marks)
         self.sql_addresses = SqlAddresses(self._builds)
         engine.sequence_log = LoggedSequences(engine.sequences, self._ask)
+        engine.sequences.holding = holding
         engine.enter_cluster(node_id, secrets.randbits(32))
         if storage is not None:
             storage.bind(self._recovery)
@@ -163,6 +165,10 @@ class Replication:
         """The cluster node."""
         assert self._node is not None, "attach_node must be called first"
         return self._node
+
+    async def listen_beside(self, clients: Fibers) -> None:
+        """Run the node in the event loop of an SQL service; see :meth:`ClusterNode.listen_beside`."""
+        await self.node.listen_beside(clients, is_brief, self._engine.commit_lock.locked)
 
     @property
     def holds_up_writes(self) -> bool:
@@ -438,7 +444,7 @@ class Replication:
         A fiber gets here only if the sequence values that it expected were taken after its statement was scheduled.
         """
         self.require_quorum()
-        return without_yielding(partial(self.node.ask, command))
+        return within_statement(partial(self.node.ask, command))
 
     def transaction_status(self, transaction_id: str) -> str:
         """Return "committed", "void" or "unknown", and release reserved keys once the outcome is known.

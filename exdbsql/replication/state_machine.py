@@ -50,6 +50,7 @@ _TRANSACTION: Final = b"T"
 _HEAD_BYTES: Final = 1 + commit_ids.NAME_BYTES
 _RESOLVED: Final = "resolved"
 _NOTIFY: Final = "notify"
+_SEQUENCE_KINDS: Final = tuple(codec.pack(kind) for kind in logged_sequences.KINDS)
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
 
 
@@ -253,6 +254,11 @@ class ReplicatedStateMachine:
             return self._engine.dictionary.difference(with_room(partial(_dictionary_of, other)), sides)
         except Error as error:
             return [f"the other node's dictionary cannot be read: {error.message}"]
+
+
+def is_brief(command: bytes) -> bool:
+    """Whether applying a command takes time only in proportion to its size. That of DDL or of staged parts does not."""
+    return command.startswith(_TRANSACTION) or command.startswith(_SEQUENCE_KINDS, 1)
 
 
 def transaction_command(token: bytes, prepared: PreparedCommit, builds: Builds | None = None) -> bytes:

@@ -128,7 +128,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
             if self._farewell is not None:
                 self._refuse_queue(self._farewell)
             elif self._queue or not self._may_read:
-                self._fibers.begin(self._serve, SHARE)
+                self._fibers.begin(self._serve, SHARE, self._handler.session.cancellation)
         if self._queue and len(self._queue) >= QUEUE_LIMIT:
             self._may_read = False
             self._transport.pause_reading()

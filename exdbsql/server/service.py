@@ -5,6 +5,7 @@
    requests run in the pool, which never uses a socket. They take turns (:mod:`exdbsql.server.time_slices`).
 2. An idle client costs a socket and a few objects (:mod:`exdbsql.server.client_connection`).
 3. Cluster calls such as barrier and stop may wait for other nodes. They use separate threads, up to one per client.
+4. In a served cluster node, the listener runs in the same loop (:mod:`exdbsql.cluster.threads.event_loop`).
 
 A connection begins in :mod:`exdbsql.server.login`.
 """
@@ -15,12 +16,12 @@ import errno
 import socket
 import threading
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.auth.authenticator import Authenticator, AuthPolicy
 from exdbsql.auth.limits import Refusable
-from exdbsql.cluster.threads.descriptors import descriptors_of
-from exdbsql.cluster.threads.event_loop import NotifyingLoop
+from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.commands.setting_definitions import SERVER_VERSION
 from exdbsql.common.address import Address, SharedName
@@ -33,7 +34,6 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.login import Login
 from exdbsql.server.scheduler import ScheduledConnection
-from exdbsql.server.selector import ServiceSelector
 from exdbsql.server.time_slices import TimeSlicer
 from exdbsql.session.session import Session
 
@@ -83,12 +83,11 @@ class SqlService:
         self.authenticator = Authenticator(auth or AuthPolicy(), lambda: database.engine.dictionary.access)
         self._settings = settings or {}
         self.is_stopping = False
-        self.selector = ServiceSelector()
-        has_epoll = bool(self.selector.descriptors())
-        self._loop = NotifyingLoop(self.selector, self.selector.stir) if has_epoll else asyncio.new_event_loop()
+        self.loop = EventLoop()
+        self.selector = self.loop.selector
+        self.fibers = Fibers(self.loop)
         self._thread = threading.Thread(target=self._run, name="exdbsql-service", daemon=True)
         self._server: asyncio.Server | None = None
-        self.fibers: Fibers | None = None
 
     def start(self) -> None:
         """Listen, and serve in a thread of the service's own.
@@ -99,28 +98,25 @@ class SqlService:
         close_in_children(self)
         self._thread.start()
         try:  # all in that thread: this one may have a loop that runs
-            self._server = asyncio.run_coroutine_threadsafe(self._listen(), self._loop).result()
+            self._server = asyncio.run_coroutine_threadsafe(self._listen(), self.loop).result()
         except BaseException:
-            self._loop.call_soon_threadsafe(self._loop.stop)
+            self.loop.call_soon_threadsafe(self.loop.stop)
             self._thread.join()
             raise
         self.time_slices.start()
 
     def after_fork(self) -> None:
         """In a forked process: have neither the port nor the clients."""
-        of_fibers = [] if self.fibers is None else self.fibers.descriptors()
-        let_go([*descriptors_of(self._loop), *self.selector.descriptors(), *of_fibers])
+        let_go(self.loop.descriptors())
 
     async def _listen(self) -> asyncio.Server:
-        self.fibers = Fibers(self._loop)
-        self.selector.callbacks = self.fibers.readers()
         if isinstance(self.address, SharedName):
-            return await self._loop.create_unix_server(
+            return await self.loop.create_unix_server(
                 lambda: Login(self), sock=listen_as(self.address), backlog=BACKLOG
             )
         host, port = self.address.host, self.address.port
         try:
-            server = await self._loop.create_server(lambda: Login(self), host, port, backlog=BACKLOG)
+            server = await self.loop.create_server(lambda: Login(self), host, port, backlog=BACKLOG)
         except OSError as error:
             reason = "the port is in use" if error.errno == errno.EADDRINUSE else error.strerror or str(error)
             raise OperationalError(
@@ -134,23 +130,29 @@ class SqlService:
         return server
 
     def _run(self) -> None:
-        asyncio.set_event_loop(self._loop)
-        self._loop.run_forever()
-        if self.fibers is not None:
-            self.fibers.close()
-        self._loop.close()
-        self.selector.close()
+        asyncio.set_event_loop(self.loop)
+        self.loop.run_forever()
+        self.fibers.close()
+        self.loop.close()
 
-    def stop(self) -> None:
-        """Take no more clients, stop the statements that run, close every connection, end the threads."""
+    def stop(self, stop_listener: Callable[[], object] | None = None) -> None:
+        """Take no more clients, stop the statements that run, close every connection, end the threads.
+
+        Args:
+            stop_listener: ends a listener that runs in the service's loop. It is called after the last statement.
+        """
         if not self._thread.is_alive():
             return
-        asyncio.run_coroutine_threadsafe(self._close(), self._loop).result()
-        self._loop.call_soon_threadsafe(self._loop.stop)
-        self._thread.join()
+        asyncio.run_coroutine_threadsafe(self._close(), self.loop).result()
         self.time_slices.stop()
         self.statements.end(wait=True, timeout_s=LAST_STATEMENTS_S)
         self.calls.end(wait=False)
+        try:
+            if stop_listener is not None:
+                stop_listener()
+        finally:
+            self.loop.call_soon_threadsafe(self.loop.stop)
+            self._thread.join()
         for link in list(self.links):
             link.let_go()
 
@@ -232,5 +234,4 @@ class SqlService:
 
     def in_loop(self, callback: Callable[..., None], *arguments: Any) -> None:
         """Schedule a function on the event loop from a pool thread."""
-        with contextlib.suppress(RuntimeError):  # the loop is closed: the service has ended
-            self._loop.call_soon_threadsafe(callback, *arguments)
+        self.selector.post(partial(callback, *arguments))

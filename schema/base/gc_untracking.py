@@ -10,12 +10,7 @@ import ctypes
 import gc
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final, cast
-
-from exdbsql.schema.base.c_module import c_calls
-
-IS_QUICK: Final = c_calls is not None
-"""Whether it takes some ns for each container, as in the compiled build, and not the tenth part of a µs."""
+from typing import Any, Final
 
 _SAMPLE_EVERY: Final = 61
 
@@ -24,8 +19,6 @@ _is_tracked: Final = getattr(gc, "is_tracked", None)
 
 
 def _find(*, converts: bool) -> Callable[[Any], None]:
-    if c_calls is not None:
-        return cast(Callable[[Any], None], c_calls.untrack)
     try:
         found = ctypes.pythonapi["PyObject_GC_UnTrack"]
     except AttributeError:  # another implementation of Python, with another collector
@@ -46,15 +39,12 @@ def untrack_source(variable: str, scope: dict[str, Any]) -> str:
     It reuses one ctypes argument, which is faster than a conversion and keeps the last container alive.
     """
     scope.update(untrack=_find(converts=False), untracked=ctypes.py_object())
-    return f"untrack({variable})" if IS_QUICK else f"untracked.value = {variable}; untrack(untracked)"
+    return f"untracked.value = {variable}; untrack(untracked)"
 
 
-def _one_by_one(containers: Iterable[Any]) -> None:
+def untrack_each(containers: Iterable[Any]) -> None:
+    """Untrack several values, which need not all be containers."""
     deque(map(untrack, filter(_is_tracked, containers)), 0)  # to ask takes a third of the time that to untrack takes
-
-
-untrack_each: Final[Callable[[Iterable[Any]], None]] = _one_by_one if c_calls is None else c_calls.untrack_each
-"""The same for each of several; others than containers may be among them."""
 
 
 def untrack_nested(values: Sequence[Any]) -> None:

@@ -1,5 +1,6 @@
 """Whole clusters in one process: nodes with model state machines, each listening in a thread of its own."""
 
+import asyncio
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
@@ -11,6 +12,8 @@ import msgpack
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams
 from exdbsql.cluster.replica.disk import LogDisk
+from exdbsql.cluster.threads.event_loop import EventLoop
+from exdbsql.cluster.threads.fibers import Fibers
 from loopback import free_ports
 from waiting import DEADLINE_S, eventually
 
@@ -30,8 +33,11 @@ class HostedNode:
         dictionary: str = "CREATE TABLE t (k int)",
         nwparams: dict[str, Any] | None = None,
         disk: LogDisk | None = None,
+        shared: bool = False,
         **more: Any,
     ) -> None:
+        """With `shared`, the node runs as it does beside an SQL service."""
+        self.fibers = Fibers(EventLoop()) if shared else None
         self.machine = KeyValueMachine(dictionary)
         self.store = ModelStore(node_id)
         self.disk = disk
@@ -42,9 +48,19 @@ class HostedNode:
 
     def _listen(self) -> None:
         try:
-            self.node.listen()
+            if self.fibers is None:
+                self.node.listen()
+            else:
+                self._listen_beside(self.fibers)
         except Exception as error:  # noqa: BLE001  the test looks at it
             self.error = error
+
+    def _listen_beside(self, fibers: Fibers) -> None:
+        with asyncio.Runner(loop_factory=lambda: fibers.loop) as runner:
+            try:
+                runner.run(self.node.listen_beside(fibers, lambda command: b"long" not in command, lambda: False))
+            finally:
+                fibers.close()
 
     def start(self) -> "HostedNode":
         self.thread.start()

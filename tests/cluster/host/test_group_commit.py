@@ -5,16 +5,13 @@ import sys
 import threading
 import time
 import warnings
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from pathlib import Path
 
 import msgpack
 import pytest
 
 from exdbsql.cluster.host.proposals import Proposals
-from exdbsql.cluster.host.ready_loop import ReadyLoop
-from exdbsql.cluster.threads.polled_connections import PolledConnections
 from exdbsql.cluster.threads.request_queue import Submission
 from exdbsql.cluster.transport import link
 from exdbsql.schema.errors import Error
@@ -22,44 +19,31 @@ from waiting import DEADLINE_S, eventually
 
 from ..host_clusters import HostedNode, cluster
 
-pytestmark = pytest.mark.skipif(
-    not PolledConnections.available, reason="nobody is waited for where nothing tells that they have come"
-)
 
-
-@contextmanager
-def _holding_io_lock(hosted: HostedNode) -> Iterator[ReadyLoop]:
-    """As a committing thread has it."""
-    io_lock = hosted.node._listener._io_lock
-    io_lock.lock.acquire()
-    io_lock.begin_inline_commit()
-    try:
-        yield hosted.node._runtime.ready_loop
-    finally:
-        io_lock.end_inline_commit()
-
-
-def test_commands_wait_for_threads_that_are_being_woken(tmp_path: Path) -> None:
-    with cluster(tmp_path, ranks=(1,)) as made, _holding_io_lock(made.nodes[0]) as ready_loop:
+def test_commands_wait_for_threads_that_are_being_woken(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("exdbsql.cluster.host.ready_loop.GATHER_S", 3600.0)
+    with cluster(tmp_path, ranks=(1,)) as made:
+        ready_loop = made.nodes[0].node._runtime.ready_loop
         first, second = Submission(msgpack.packb(["a", 1])), Submission(msgpack.packb(["b", 1]))
-        ready_loop.wakeups.waking = True
-        ready_loop.request_queue.leave(first)
-        ready_loop.work([])
-        assert not first.done and ready_loop.request_queue.expecting
-        ready_loop.request_queue.leave(second)
+
+        def gather(request):
+            groups, ready_loop.wakeups.waking = ready_loop.submitted, True
+            for command in (first, second):
+                ready_loop.request_queue.put(command)
+                ready_loop._open_commands()
+            request.settle((groups, ready_loop.submitted))
+
+        before, after = made.nodes[0].node._listener.call("test", gather)
         ready_loop.wakeups.notify()  # the last one is awake
-        events = ready_loop.polled.wait(DEADLINE_S)
-        assert events
-        ready_loop.work(events)
-        assert first.done and second.done and second.number == first.number + 1
-        assert not ready_loop.request_queue.expecting and not ready_loop.polled.wait(0)
+        assert first.wait(DEADLINE_S) and second.wait(DEADLINE_S)
+        assert before == after == ready_loop.submitted - 1
 
 
 def test_commands_do_not_wait_for_long_for_threads_that_are_being_woken(tmp_path: Path) -> None:
     with cluster(tmp_path, ranks=(1,)) as made:
         hosted = made.nodes[0]
         hosted.node._listener.wakeups.waking = True  # and never awake
-        for how in (hosted.node.submit, hosted.node.ask):  # by its own thread, and by the listener's
+        for how in (hosted.node.submit, hosted.node.ask):
             outcomes: list[object] = []
 
             def commit(how: Callable[[bytes], object] = how, outcomes: list[object] = outcomes) -> None:
@@ -82,14 +66,17 @@ def test_another_group_follows_one_that_is_slow_and_no_more(
 ) -> None:
     """But any number, where the network takes long."""
     with cluster(tmp_path, ranks=(1,)) as made:
-        with monkeypatch.context() as patch, _holding_io_lock(made.nodes[0]) as ready_loop:
-            ready_loop.is_far = is_far
-            command = Submission(msgpack.packb(["a", 1]))
-            patch.setattr(Proposals, "rounds", rounds)
-            ready_loop._cut_at = time.monotonic() - age_s
-            ready_loop.request_queue.leave(command)
-            ready_loop.work([])
-            assert command.done is not waits
+        ready_loop, command = made.nodes[0].node._runtime.ready_loop, Submission(msgpack.packb(["a", 1]))
+
+        def propose(request):
+            with monkeypatch.context() as patch:
+                patch.setattr(Proposals, "rounds", rounds)
+                ready_loop.is_far, ready_loop._cut_at = is_far, time.monotonic() - age_s
+                ready_loop.request_queue.put(command)
+                ready_loop._open_commands()
+            request.settle(not command.number)
+
+        assert made.nodes[0].node._listener.call("test", propose) is waits
         assert command.wait(DEADLINE_S) and not isinstance(command.result, Error)
 
 

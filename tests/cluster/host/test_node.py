@@ -271,7 +271,7 @@ def test_a_barrier_right_behind_an_attach_is_one_of_the_cluster(tmp_path: Path) 
     with cluster(tmp_path, (1, 1)) as made:
         node, other = made.nodes[0].node, made.nodes[1].node
         node.detach()
-        gate, queued = threading.Event(), node._listener._request_queue._requests
+        gate, queued = threading.Event(), node._listener._request_queue.requests
         node._listener.put(Request(lambda request: gate.wait(DEADLINE_S), detached_too=True))
         eventually(lambda: not queued)
         results: list[object] = []
@@ -430,7 +430,7 @@ def test_a_node_that_is_to_attach_and_to_stop_does_both(tmp_path: Path) -> None:
         node.detach()
         node._listener.put(Request(hold, detached_too=True))
         assert held.wait(DEADLINE_S)
-        waiting = node._listener._request_queue._requests
+        waiting = node._listener._request_queue.requests
         attached = threads.submit(node.attach, timeout=DEADLINE_S)
         eventually(lambda: len(waiting) == 1)
         stopped = threads.submit(node.stop, DEADLINE_S)

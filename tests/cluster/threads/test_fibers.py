@@ -180,7 +180,6 @@ def test_many_are_settled_by_another_thread_in_any_order() -> None:
 
         def work(number: int) -> object:
             submission = Submission(str(number).encode(), wakeups)
-            assert submission.of_fiber
             queued.append(submission)
             submission.wait()
             submission.leave()
@@ -225,9 +224,9 @@ def test_a_loop_lends_its_fibers_and_they_end_with_the_last_user() -> None:
         first = fibers.borrow(loop)
         assert fibers.borrow(loop) is first
         fibers.give_back(first)
-        assert first.descriptors()
+        assert fibers.borrow(loop) is first
         fibers.give_back(first)
-        assert not first.descriptors()
+        fibers.give_back(first)
         again = fibers.borrow(loop)
         assert again is not first
         fibers.give_back(again)
@@ -266,7 +265,6 @@ def test_a_loop_that_waits_for_no_descriptors_is_woken_its_own_way(monkeypatch: 
     async def main() -> None:
         monkeypatch.setattr(asyncio.get_running_loop(), "add_reader", refuse, raising=False)
         pool = Fibers(asyncio.get_running_loop())
-        assert not pool.descriptors()
         calls = [Call() for _ in range(10)]
         tasks = [asyncio.create_task(pool.run(call.wait)) for call in calls]
         await asyncio.sleep(0)
@@ -321,3 +319,53 @@ def test_what_was_begun_and_waits_is_interrupted_by_the_end() -> None:
     asyncio.run(main())
     submissions[0].settle("committed")
     assert told == ["committed"]
+
+
+class Statement:
+    """Stands for the cancellation state of a session."""
+
+    def __init__(self, thread):
+        self.thread = thread
+
+    def shield(self):
+        self.thread = -2
+
+
+@pytest.mark.parametrize("runs_here", [True, False])
+def test_a_statement_cannot_be_cancelled_in_the_loop_while_its_fiber_waits(runs_here):
+    thread = threading.get_ident() + (not runs_here)
+    statement, call, seen = Statement(thread), Call(), []
+
+    def work(_):
+        fibers.within_statement(call.wait)
+        seen.append(statement.thread)
+
+    async def main(pool):
+        pool.begin(work, None, statement)
+        assert statement.thread == (-2 if runs_here else thread)
+        call.settle(None)
+        while not seen:
+            await asyncio.sleep(0)
+
+    in_loop(main)
+    assert seen == [thread]
+
+
+def test_fibers_take_turns_with_a_lock_that_they_hold_while_they_wait():
+    lock, call, order = threading.Lock(), Call(), []
+
+    def work(name):
+        with fibers.holding(lock):
+            order.append(name)
+            fibers.within_statement(call.wait)
+            order.append(name)
+
+    async def main(pool):
+        for name in "ab":
+            pool.begin(work, name, Statement(0))
+        call.settle(None)
+        while len(order) < 4:
+            await asyncio.sleep(0)
+
+    in_loop(main)
+    assert order == ["a", "a", "b", "b"] and not lock.locked()

@@ -1,6 +1,6 @@
-"""The hand-off of the I/O lock under deterministic thread schedules.
+"""The hand-off of work to the event loop under deterministic thread schedules.
 
-The real listener wait, request queue and inline commit run in threads of which only one proceeds at a time. A seed
+The real selector, request queue, Ready loop and fibers' wakeups run in threads of which one proceeds at a time. A seed
 chooses the switches, which may come at any line. The simulated waits have no timeouts, so a lost wakeup is a deadlock.
 """
 
@@ -13,14 +13,14 @@ from unittest.mock import Mock
 
 import pytest
 
-from exdbsql.cluster.host import listener, ready_loop
+from exdbsql.cluster.host import ready_loop
 from exdbsql.cluster.parameters import ClusterWindow
-from exdbsql.cluster.threads import io_lock, poller, request_queue
+from exdbsql.cluster.threads import event_loop, fibers, request_queue
 from interleaving import at_each_line
 
-pytestmark = pytest.mark.skipif(not io_lock.__file__.endswith(".py"), reason="compiled code cannot be traced")
+pytestmark = pytest.mark.skipif(not event_loop.HAS_EPOLL, reason="the selector has no direct readers")
 
-REPLY, ASYNCIO, SELF_PIPE = (1, 1), (2, 1), (3, 1)
+REPLY, WAKEUP = -1, -2
 
 
 class Stopped(BaseException):
@@ -95,71 +95,35 @@ class Schedule:
             self.current = turn
 
 
-class Lock:
-    """A lock that waits through the schedule."""
-
-    def __init__(self, schedule):
-        self.schedule, self.real, self.owner = schedule, threading.Lock(), None
-
-    def acquire(self, blocking=True):
-        while not (self.real.acquire(False) or self.schedule.ended.is_set()):
-            if not blocking:
-                return False
-            self.schedule.wait(lambda: not self.real.locked())
-        self.owner = threading.get_ident()
-        return True
-
-    def release(self, *_):
-        self.owner = None
-        self.real.release()
-
-    __enter__, __exit__ = acquire, release
-
-
 class Node:
-    """The real hand-off code. This object stands in for epoll, the timer, asyncio and the other nodes."""
-
-    available = True
+    """The real hand-off code. This object stands in for epoll, the wakeup socket and the other nodes."""
 
     def __init__(self, seed):
         self.schedule = Schedule(seed)
-        self.now, self.timer = 0.0, None
-        self.in_flight, self.arrived, self.sent, self.finished, self.callbacks = [], [], [], [], []
-        self.notifications, self.batches = [], 0
-        self.self_pipe = SimpleNamespace(notify=lambda: self.notifications.append(1))
-        self.lock, self.queue = io_lock.IoLock(), request_queue.RequestQueue()
-        self.lock.lock, self.queue._guard = Lock(self.schedule), Lock(self.schedule)
-        self.lock.timer = SimpleNamespace(set=lambda seconds: setattr(self, "timer", self.now + seconds))
-        self.call_soon = self.call_soon_threadsafe = self.callbacks.append
+        self.in_flight, self.arrived, self.sent, self.finished, self.wakeups, self.requests = [], [], [], [], [], []
+        self.batches = 0
+        self.selector = selector = event_loop.Selector()
+        selector._epoll.close()
+        selector._waker.close()
+        selector._epoll = selector._waker = self
+        selector.peers.update({REPLY: self.hear, WAKEUP: self.wakeups.clear})
         replica = SimpleNamespace(has_ready=bool, owes_news=bool, core=Mock())
-        owner = Mock(finish=self.schedule.errors.append)
-        loop = self.handler = ready_loop.ReadyLoop(0, replica, self, None, owner, ClusterWindow(), True)
-        loop.polled.close()
-        loop.request_queue, loop.io_lock, loop.polled = self.queue, self.lock, self
-        loop.transport = SimpleNamespace(turn=SimpleNamespace(hold=self.check_owner, let_go=self.check_owner))
-        self.listener = SimpleNamespace(
-            _request_queue=self.queue, _io_lock=self.lock, _polled=self, runtime=SimpleNamespace(ready_loop=loop)
-        )
-        self.listener.is_current_thread = False
-        self.queue.attach(self, self.handle_requests)
+        self.ready_loop = loop = ready_loop.ReadyLoop(0, replica, self, None, Mock(), ClusterWindow())
+        self.queue = loop.request_queue
+        self.queue.attach(partial(selector.post, loop.work))
+        self.fibers = fibers.Fibers(None)
+        self.fibers._post = selector.post
 
-    def handle_requests(self):
-        requests = self.queue.take_requests()
-        self.handler.work([])
-        for request in requests:
-            request.action(request)
+    def poll(self, timeout, limit):
+        if timeout != 0:
+            self.schedule.wait(lambda: self.arrived or self.wakeups)
+        return [(REPLY, 1)] * bool(self.arrived) + [(WAKEUP, 1)] * bool(self.wakeups)
 
-    def request_locks(self, done):
-        def act(number, request):
-            self.check_owner()
-            done.append((number, self.lock.is_inline))
+    def send(self, data):
+        self.wakeups.append(data)
 
-        self.schedule.wait(lambda: self.batches)
-        for number in range(4):
-            listener.Listener.run_or_put(self.listener, request_queue.Request(partial(act, number)))
-
-    def check_owner(self):
-        assert self.lock.lock.owner == threading.get_ident()
+    def close(self):
+        pass
 
     @property
     def rounds(self):
@@ -170,44 +134,12 @@ class Node:
         self.in_flight.append(submissions)
         self.batches += 1
 
-    def hear(self, events):
-        if SELF_PIPE in events:
-            self.notifications.clear()
-        while REPLY in events and self.arrived:
+    def hear(self):
+        self.ready_loop.schedule_run()
+        while self.arrived:
             self.arrived.pop()
             for submission in self.in_flight.pop(0):
                 submission.settle(None)
-
-    def serve(self, events):
-        if set(events) - {ASYNCIO}:
-            self.handler.work(events)
-        return ASYNCIO in events
-
-    def _events(self):
-        return [REPLY] * bool(self.arrived) + [SELF_PIPE] * bool(self.notifications)
-
-    def wait(self, seconds):
-        self.schedule.wait(lambda: self._events() or self.lock.wanted)
-        return self._events()
-
-    def wait_for_all(self, seconds):
-        self.schedule.wait(lambda: self._events() or self.callbacks)
-        return self._events() + [ASYNCIO] * bool(self.callbacks)
-
-    def wait_standby(self, seconds):
-        self.schedule.wait(lambda: self.timer is not None or self.callbacks)
-        if self.callbacks:
-            return False
-        self.now, self.timer = self.timer, None
-        return True
-
-    def listen(self):
-        waiter = poller.Poller(self.lock, self, self.queue, None)
-        self.lock.demand()
-        while True:
-            waiter.wait(None)
-            while self.callbacks:
-                self.callbacks.pop(0)()
 
     def reply(self):
         replies = 0
@@ -216,65 +148,67 @@ class Node:
             replies += 1
             self.arrived.append(1)
 
-    def commit(self, number, way):
+    def commit(self, number):
         for command in ((number, 0), (number, 1)):
             submission = request_queue.Submission(command)
-            getattr(listener.Listener, way)(self.listener, submission)
+            self.queue.put(submission)
             self.schedule.wait(lambda submission=submission: submission.done)
             self.finished.append(command)
 
+    def request(self, number):
+        for step in range(2):
+            self.queue.put(request_queue.Request(lambda _, step=step: self.finished.append((number, step))))
 
-def new_node(monkeypatch, seed):
-    node = Node(seed)
-    clock = partial(getattr, node, "now")
-    monkeypatch.setattr(io_lock, "monotonic", clock)
-    monkeypatch.setattr(ready_loop, "time", SimpleNamespace(monotonic=clock))
-    return node
+    def resume(self, number):
+        """A pool thread ends the waits of a fiber."""
+        for step in range(2):
+            self.fibers.wake(SimpleNamespace(waits_for=True, wake=partial(self.finished.append, (number, step))))
+
+    def run(self, ways):
+        tasks = [partial(getattr(self, way), number) for number, way in enumerate(ways)]
+        with self.selector:
+            self.schedule.run([self.selector.select, self.reply, *tasks])
 
 
-def explore(monkeypatch, ways, seeds):
-    """Check that every command is sent once and gets its outcome. Return the number of inline commits."""
-    inline_commits = 0
+def explore(ways, seeds):
+    """Check that every command is sent once, and that the work of each thread ends, in its order."""
     for seed in seeds:
-        node = new_node(monkeypatch, seed)
-        node.schedule.run([node.listen, node.reply, *(partial(node.commit, *each) for each in enumerate(ways))])
-        expected = [(number, i) for number in range(len(ways)) for i in range(2)]
-        assert sorted(node.sent) == sorted(node.finished) == expected, f"lost commit with seed {seed}"
-        inline_commits += node.lock.inline_commits
-    return inline_commits
+        node = Node(seed)
+        node.run(ways)
+        expected = [(number, step) for number in range(len(ways)) for step in range(2)]
+        assert sorted(node.finished, key=lambda item: item[0]) == expected, f"lost work with seed {seed}"
+        assert sorted(node.sent) == [item for item in expected if ways[item[0]] == "commit"]
 
 
-THREAD, FIBER, MAIN_THREAD = "carry_through", "leave", "put"
-MIXES = [(THREAD, THREAD), (THREAD, THREAD, THREAD), (THREAD, FIBER), (THREAD, MAIN_THREAD, FIBER)]
+MIXES = [("commit",) * 2, ("commit",) * 3, ("commit", "request"), ("commit", "request", "resume"), ("resume",) * 2]
 
 
 @pytest.mark.parametrize("ways", MIXES, ids="-".join)
 @pytest.mark.parametrize("seeds", [range(40), pytest.param(range(40, 1000), marks=pytest.mark.soak)])
-def test_no_schedule_loses_a_commit(monkeypatch, ways, seeds):
-    assert explore(monkeypatch, ways, seeds) > 0
+def test_no_schedule_loses_work(ways, seeds):
+    explore(ways, seeds)
+
+
+def wakes_before_queueing(self, action):
+    if self._is_waiting:
+        self._waker.send(b"!")
+    self._posted.append(action)
+
+
+def takes_before_resetting(self):
+    taken = request_queue._take_all(self.requests)
+    self._signalled = False
+    return taken
 
 
 @pytest.mark.parametrize(
     ("target", "name", "fault"),
     [
-        pytest.param(request_queue.RequestQueue, "has_submissions", False, id="no check after the release"),
-        pytest.param(io_lock, "STANDBY_S", -1.0, id="no standby timer"),
+        (event_loop.Selector, "post", wakes_before_queueing),
+        (request_queue.RequestQueue, "take_requests", takes_before_resetting),
     ],
 )
 def test_the_schedules_find_a_lost_wakeup(monkeypatch, target, name, fault):
     monkeypatch.setattr(target, name, fault)
-    with pytest.raises(AssertionError, match="lost commit"):
-        explore(monkeypatch, (THREAD, THREAD, THREAD), range(500))
-
-
-@pytest.mark.parametrize("way", [THREAD, FIBER])
-@pytest.mark.parametrize("seeds", [range(40), pytest.param(range(40, 1000), marks=pytest.mark.soak)])
-def test_inline_requests_keep_their_order_and_lose_no_commit(monkeypatch, way, seeds):
-    monkeypatch.setattr(listener.fibers, "current", object)
-    were_inline = set()
-    for seed in seeds:
-        node, done = new_node(monkeypatch, seed), []
-        node.schedule.run([node.listen, node.reply, partial(node.commit, 0, way), partial(node.request_locks, done)])
-        assert ([number for number, _ in done], len(node.finished)) == ([0, 1, 2, 3], 2), f"seed {seed}"
-        were_inline.update(is_inline for _, is_inline in done)
-    assert were_inline == {False, True}
+    with pytest.raises(AssertionError, match="lost work"):
+        explore(("request", "request"), range(500))

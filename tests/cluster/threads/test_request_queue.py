@@ -2,11 +2,13 @@
 
 import asyncio
 import threading
+from functools import partial
 
 import pytest
 
 from exdbsql.cluster.host.window import Window
 from exdbsql.cluster.parameters import ClusterWindow
+from exdbsql.cluster.threads.event_loop import poster
 from exdbsql.cluster.threads.request_queue import Request, RequestQueue, Submission, WakeupQueue
 from exdbsql.schema.errors import ClusterStoppedError
 from waiting import DEADLINE_S
@@ -105,27 +107,19 @@ def test_a_submission_that_nobody_waits_for_is_settled_at_once() -> None:
 
 
 def test_commands_wait_while_answers_are_expected_and_requests_do_not() -> None:
-    opened: list[None] = []
-
-    async def main() -> None:
-        request_queue = RequestQueue()
-        request_queue.attach(asyncio.get_running_loop(), lambda: opened.append(None))
-        await asyncio.sleep(0)
-        request_queue.take_requests()
-        opened.clear()
-        request_queue.expecting = True
-        request_queue.leave(Submission(b""))
-        request_queue.look()
-        assert not opened and not request_queue.is_empty and not request_queue.has_submissions
+    request_queue, posted = RequestQueue(), []
+    request_queue.attach(lambda: posted.append(None))
+    request_queue.take_requests()
+    posted.clear()
+    request_queue.expecting = True
+    request_queue.put(Submission(b""))
+    assert not posted
+    for _ in range(2):
         request_queue.put(Request(lambda request: None))
-        await asyncio.sleep(0)
-        await asyncio.sleep(0)
-        assert len(opened) == 1 and len(request_queue.take_requests()) == 1
-        request_queue.expecting = False
-        request_queue.look()
-        assert len(opened) == 2 and len(request_queue.take_commands()) == 1
-
-    asyncio.run(main())
+    assert len(posted) == 1 and len(request_queue.take_requests()) == 2
+    request_queue.expecting = False
+    request_queue.put(Submission(b""))
+    assert len(posted) == 2 and len(request_queue.take_commands()) == 2
 
 
 async def _serve(request_queue: RequestQueue, enough: threading.Event) -> None:
@@ -133,7 +127,7 @@ async def _serve(request_queue: RequestQueue, enough: threading.Event) -> None:
         for item in (*request_queue.take_requests(), *request_queue.take_commands()):
             item.settle("done")
 
-    request_queue.attach(asyncio.get_running_loop(), handle_requests)
+    request_queue.attach(partial(poster(asyncio.get_running_loop()), handle_requests))
     while not enough.is_set():
         await asyncio.sleep(0.001)
 
@@ -170,10 +164,7 @@ def _windowed(bounds: ClusterWindow, sizes: list[list[int]], wait_s: float = 0.0
     sent: list[int] = []
 
     async def main() -> None:
-        later = asyncio.get_running_loop().call_soon
-        window = Window(
-            bounds, lambda group: sent.append(len(group)), lambda action, value: later(action, value) and None
-        )
+        window = Window(bounds, lambda group: sent.append(len(group)), asyncio.get_running_loop().call_later)
         for group in sizes:
             window.add([Submission(bytes(size)) for size in group])
             await asyncio.sleep(0)

@@ -7,7 +7,6 @@ from collections.abc import Awaitable, Callable
 import pytest
 
 from exdbsql.cluster.parameters import rank_address
-from exdbsql.cluster.threads.fine_timer import FineTimer
 from exdbsql.cluster.transport import mpi_network
 from exdbsql.cluster.transport.mpi_network import MpiNetwork
 from exdbsql.cluster.transport.mpi_stream import HEADER, OPEN, PIECE_BYTES
@@ -229,20 +228,3 @@ def test_what_others_send_under_our_tag_harms_nobody() -> None:
         await until(lambda: b.met and b.met[0].heard == b"fine")
 
     play(2, scenario)
-
-
-def test_a_timer_rings_once_at_the_time_that_was_set_last() -> None:
-    async def main() -> None:
-        notified = []
-        timer = FineTimer(lambda: notified.append(1))
-        timer.set(3600)
-        timer.set(0.0001)
-        await until(lambda: notified)
-        await asyncio.sleep(0.02)
-        assert notified == [1]
-        timer.set(0.01)
-        timer.close()
-        await asyncio.sleep(0.02)
-        assert notified == [1]
-
-    asyncio.run(main())

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from paused_node import paused
 
 import exdbsql as exdb
 from exdbsql.common.address import Address
@@ -249,7 +250,7 @@ def test_a_commit_goes_on_where_nobody_waits_for_it_any_more(tmp_path: Path, cou
             con = made.databases[0].connect_async()
             await con.executemany("INSERT INTO t VALUES (?, 'a')", [(key,) for key in range(count)])
             await con.execute("INSERT INTO l VALUES (1)")
-            with replication.node._listener._io_lock.lock:  # the other node does nothing meanwhile
+            with paused(replication.node):  # the other node does nothing meanwhile
                 commit = asyncio.create_task(con.commit())
                 await asyncio.sleep(0.05)
                 assert not commit.done()
@@ -304,7 +305,7 @@ def test_a_service_that_ends_while_a_commit_waits_leaves_nobody_waiting(
         other = made.databases[1].replication
         assert other is not None
         caught: list[BaseException] = []
-        with other.node._listener._io_lock.lock:  # the other node does nothing meanwhile
+        with paused(other.node):  # the other node does nothing meanwhile
             client = threading.Thread(target=lambda: caught.append(raised_by(con.commit)))
             client.start()
             assert service.fibers is not None

@@ -30,14 +30,11 @@ def _cancelled(con: Connection, times: int, done: list[int]) -> None:
 def test_a_statement_that_sets_sequences_is_cancelled_and_the_node_goes_on(tmp_path: Path) -> None:
     with nodes(tmp_path, schema=SCHEMA) as made:
         con = made.connect(0)
-        io_lock = made.node(0)._listener._io_lock
-        before = io_lock.inline_commits
         done: list[int] = []
         thread = threading.Thread(target=_cancelled, args=(con, 60, done), daemon=True)
         thread.start()
         thread.join(DEADLINE_S)
         assert len(done) == 60
-        assert io_lock.inline_commits == before, "a thread that may be cancelled at any moment has steered"
         con.execute("INSERT INTO t VALUES (1)")
         assert con.execute("SELECT setval('s', 7), nextval('s')").fetchall() == [(7, 8)]
         _seen_by(made.connect(1))

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from paused_node import paused
 
 import exdbsql as exdb
 from waiting import DEADLINE_S, eventually
@@ -125,7 +126,7 @@ def test_an_exchange_that_waits_for_a_silent_node_can_be_cancelled(
                 con.execute(statement)
             caught.append(error.value)
 
-        with made.node(1)._listener._io_lock.lock:  # it does nothing meanwhile
+        with paused(made.node(1)):  # it does nothing meanwhile
             exchanging = threading.Thread(target=run)
             exchanging.start()
             session: Any = con._session
@@ -157,13 +158,13 @@ def test_a_cancellation_that_comes_late_leaves_the_next_exchange_alone(
             eventually(lambda: listener.runtime.coordinator._own)
             return exchanging
 
-        with made.node(1)._listener._io_lock.lock:  # it does nothing meanwhile
+        with paused(made.node(1)):  # it does nothing meanwhile
             first = begin("a")
             monkeypatch.setattr(listener, "put", late.append)
             con.cancel()
             monkeypatch.undo()
         assert first.result(DEADLINE_S) == [("x", 0, 1, 1)]
-        with made.node(1)._listener._io_lock.lock:
+        with paused(made.node(1)):
             second = begin("b")
             listener.put(*late)
             assert late[0].wait(DEADLINE_S)
@@ -180,7 +181,7 @@ def test_ctrl_c_in_a_program_ends_its_exchange(tmp_path: Path) -> None:
             eventually(lambda: coordinator._own)
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
 
-        with made.node(1)._listener._io_lock.lock:
+        with paused(made.node(1)):
             threading.Thread(target=interrupt).start()
             with pytest.raises(KeyboardInterrupt):
                 con.execute("SCATTER x TO ALL")

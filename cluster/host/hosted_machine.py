@@ -1,0 +1,42 @@
+"""Keeps the long work of a node's state machine out of an event loop that serves clients."""
+
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Final
+
+from exdbsql.cluster.replica.machine import CountedMachine
+from exdbsql.cluster.state_machine import Origin
+from exdbsql.cluster.threads.strand import Strand
+
+BRIEF_BYTES: Final = 16 * 1024
+"""A command of this size is applied within a few milliseconds, unless it changes definitions."""
+
+
+class HostedMachine(CountedMachine):
+    """A state machine whose large commands, DDL and snapshots go through :meth:`Strand.offload`.
+
+    Attributes:
+        strand: that of the node.
+        is_brief: tells whether a command takes time only in proportion to its size.
+        is_locked: tells whether another thread holds the lock that a command needs.
+    """
+
+    strand = Strand()
+    is_brief: Callable[[bytes], bool] = staticmethod(lambda command: True)
+    is_locked: Callable[[], bool] = staticmethod(lambda: False)
+
+    def apply(self, index: int, origin: Origin, command: bytes) -> object:
+        """Apply one committed command."""
+        strand = self.strand
+        if strand.fibers is not None:
+            strand.give_way()
+            if len(command) > BRIEF_BYTES or self.is_locked() or not (self.is_brief(command) and self.holds_its_log):
+                return strand.offload(partial(super().apply, index, origin, command))
+        return super().apply(index, origin, command)
+
+    def restore(self, chunks: Iterator[bytes]) -> None:
+        """Replace the state by a snapshot's."""
+        self.strand.offload(partial(super().restore, chunks))
+
+    def _begin(self) -> None:
+        self.strand.offload(super()._begin)

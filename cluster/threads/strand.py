@@ -1,0 +1,108 @@
+"""Runs a node's work in order, one piece at a time, in a loop that may also serve clients.
+
+Everything that uses the replica enters through the strand: data from peers, timers and requests. In a loop without
+clients, that is a plain call. In a shared loop, the strand is a fiber. It leaves long work, such as a large commit or a
+slow disk, to a thread and waits. The loop serves clients meanwhile, and the node's other work queues behind it.
+"""
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from time import monotonic
+from typing import Any, Final, TypeVar
+
+from greenlet import getcurrent
+
+from exdbsql.cluster.threads.fibers import Fibers, offload
+from exdbsql.cluster.threads.request_queue import Call
+
+log = logging.getLogger("exdbsql.cluster")
+
+T = TypeVar("T")
+
+SLICE_S: Final = 0.002
+"""A series of brief steps lets the clients go first after so long."""
+
+
+class Strand:
+    """The order of one node's work. Use it in the loop's thread.
+
+    Attributes:
+        fibers: the fibers of a loop that also serves clients, or None.
+        is_busy: in a shared loop, whether work has begun and not ended. Nothing else may use the replica then.
+    """
+
+    def __init__(self) -> None:
+        self.fibers: Fibers | None = None
+        self.is_busy = False
+        self._queue: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
+        self._fiber: object = None
+        self._thread: ThreadPoolExecutor | None = None
+        self._slice_ends = 0.0
+
+    @property
+    def is_current(self) -> bool:
+        """Whether the caller runs in the strand's fiber."""
+        return getcurrent() is self._fiber
+
+    def run(self, action: Callable[..., object], *arguments: Any) -> None:
+        """Call `action` now, or after the work that is under way."""
+        if self.fibers is None:
+            action(*arguments)
+            return
+        self._queue.append((action, arguments))
+        if not self.is_busy:
+            self.is_busy = True
+            self.fibers.begin(self._drain, None)
+
+    def call_later(self, delay_s: float, action: Callable[..., object], *arguments: Any) -> asyncio.TimerHandle:
+        """`run` after a delay."""
+        return asyncio.get_running_loop().call_later(delay_s, self.run, action, *arguments)
+
+    def _drain(self, _: None) -> None:
+        queue = self._queue
+        self._fiber, self._slice_ends = getcurrent(), monotonic() + SLICE_S
+        while queue:
+            action, arguments = queue.popleft()
+            try:
+                action(*arguments)
+            except Exception:
+                log.exception("internal error in the work of a node")
+        self._fiber, self.is_busy = None, False
+
+    def offload(self, work: Callable[[], T]) -> T:
+        """Call a function that may take long. The strand's fiber waits for a thread to do it."""
+        if getcurrent() is not self._fiber:
+            return work()
+        if self._thread is None:
+            self._thread = ThreadPoolExecutor(1, "exdbsql-node")
+        try:
+            return offload(work, self._thread)
+        finally:
+            self._slice_ends = monotonic() + SLICE_S
+
+    def give_way(self) -> None:
+        """Let the loop run a turn if the strand has used up its slice."""
+        if monotonic() > self._slice_ends and getcurrent() is self._fiber:
+            call = Call()
+            asyncio.get_running_loop().call_soon(call.settle, None)
+            call.wait()
+            self._slice_ends = monotonic() + SLICE_S
+
+    async def finish(self, action: Callable[[], object]) -> None:
+        """`run` an action and wait for its end."""
+        if self.fibers is None:
+            action()
+            return
+        ended = asyncio.Event()
+        self.run(action)
+        self.run(ended.set)
+        await ended.wait()
+
+    def close(self) -> None:
+        """End the thread."""
+        if self._thread is not None:
+            self._thread.shutdown(wait=False)
+            self._thread = None
