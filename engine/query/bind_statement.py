@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.query.binder import literal_lists, routine_calls
+from exdbsql.engine.query.binder import routine_calls
 from exdbsql.engine.query.binder.dml import ChangeBinder
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.limits import without_needless_limit
@@ -44,7 +44,6 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
         bound = _with_changes(tree, context, statistics)
     if context.variables is not None and context.variables.variables.reads_statement_start:
         bound = replace(bound, reads_statement_start=True)
-    literal_lists.settle(context)
     if context.is_isolated:
         require_isolated(evaluated_parts(bound))
     return bound

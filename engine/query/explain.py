@@ -35,7 +35,7 @@ from exdbsql.engine.query.ir.expressions import (
     Logical,
     Not,
     Param,
-    ParamRange,
+    ParamList,
     Quantified,
     ScalarSubquery,
 )
@@ -361,8 +361,8 @@ def show(expr: Any) -> str:
     match expr:
         case Column():
             return str(expr.name)
-        case ParamRange():
-            return f"${expr.slot + 1}, ..., ${expr.slot + expr.count}"
+        case ParamList():
+            return f"{expr.count} values"
         case Param():
             return f"${expr.slot + 1}"
         case Const():

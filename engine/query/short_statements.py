@@ -21,7 +21,7 @@ from exdbsql.engine.query.ir.expressions import (
     InList,
     IsDistinct,
     IsTruth,
-    ParamRange,
+    ParamList,
     ScalarSubquery,
 )
 from exdbsql.engine.query.ir.plan import (
@@ -67,7 +67,7 @@ _EXPRESSIONS: Final = (
     InList,
     IsDistinct,
     IsTruth,
-    ParamRange,
+    ParamList,
     Exists,
     ScalarSubquery,
 )

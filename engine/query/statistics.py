@@ -28,7 +28,7 @@ from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.mvcc.scan_cache import kept_rows
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.filter_function import Unpredictable, compile_filters
-from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, Param
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, Param, ParamList
 from exdbsql.engine.query.ir.plan import Scan, used_rels, walk
 from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -189,7 +189,8 @@ class DatabaseStatistics:
             elif equal is not None:
                 share /= self.distinct(scan.table, equal)
             elif isinstance(condition, InList) and isinstance(condition.arg, Column):
-                share *= min(1.0, len(condition.items) / self.distinct(scan.table, condition.arg.index))
+                count = sum(item.count if isinstance(item, ParamList) else 1 for item in condition.items)
+                share *= min(1.0, count / self.distinct(scan.table, condition.arg.index))
             else:
                 share *= _DEFAULT_SHARE
         return share * self._tested(scan, testable)
@@ -212,6 +213,8 @@ class DatabaseStatistics:
         known = 0 if self.context is None else len(self.context.literals)
         if not used_rels(condition) <= {rel}:
             return False
+        if any(isinstance(item, ParamList) and item.nullable for item in walk(condition)):  # It has parameters.
+            return False
         if any(isinstance(item, Call) and item.name == "ctid" for item in walk(condition)):  # Samples have no keys.
             return False
         return all(
@@ -231,15 +234,9 @@ class DatabaseStatistics:
             return float(_DEFAULT_SHARE ** len(conditions))
         return max(0.5, passing) / len(sample)
 
-    def _literals(self) -> list[Any]:
-        values: list[Any] = []
+    def _literals(self) -> Sequence[Any]:
         assert self.context is not None
-        for literal, slot in zip(self.context.literals, self.context.slots, strict=False):
-            if literal.type is None and slot.type is not None and not slot.type.is_text:
-                values.append(slot.type.parse(str(literal.value)))
-            else:
-                values.append(literal.value)
-        return values
+        return self.context.literal_values()
 
     def _sample(self, name: str) -> list[Any]:
         found = self._samples.get(name)

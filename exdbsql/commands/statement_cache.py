@@ -55,6 +55,7 @@ from exdbsql.schema.model.dictionary import Dictionary, TableKind
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.values.adaptation import adapt
+from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 
 LIMIT: Final = 1000
 """Texts that are kept. At the limit the cache starts anew: simple, and no slower on average for programs below it."""
@@ -91,6 +92,7 @@ class PlannedStatement:
         literals: what the fast paths want to know of the text.
         usage: its statistics. The texts that differ only in literals pass them on through `shared_usage`.
         shape: kind and columns.
+        is_short: whether it surely ends soon and waits for nothing; see :mod:`exdbsql.engine.query.short_statements`.
         gives_rows: whether `run` gives rows rather than a count.
         writes: whether it may change rows, if only through routines.
         changes_rows: whether it changes or locks rows itself.
@@ -107,7 +109,6 @@ class PlannedStatement:
         "_call",
         "_lazy_bulk",
         "_lazy_read",
-        "_lazy_short",
         "_typed",
         "bind",
         "by_operands",
@@ -115,6 +116,7 @@ class PlannedStatement:
         "converters",
         "dictionary",
         "gives_rows",
+        "is_short",
         "literals",
         "locks_rows",
         "may_run_singly",
@@ -154,7 +156,7 @@ class PlannedStatement:
         self.short: list[WriteFastPath | None] = [*(_UNCOMPILED if statement.writes else [None] * len(_UNCOMPILED))]
         self.table_locks = statement.table_locks.get() or frozenset()
         self._lazy_bulk = statement.bulk
-        self._lazy_short = statement.is_short
+        self.is_short = statement.is_short.get() is True
         self._call: Callable[[Any, tuple[Any, ...]], Any] = statement.call
         self.run: Callable[[Transaction, tuple[Any, ...]], Any] = statement.call
         if columns is not None:
@@ -180,6 +182,7 @@ class PlannedStatement:
         other._bound, other._typed, other.with_floats, other.by_operands = bound, {}, {}, {}
         other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
+        other.usage = self.shared_usage[0]
         other.read = None if self.read is None else self._lazy_read.get()
         return other
 
@@ -241,11 +244,6 @@ class PlannedStatement:
         needed = self.statement.requirements
         inserted = {one.key.name for one in needed if one.privilege == "INSERT"}
         return self.tables - inserted.difference(one.key.name for one in needed if one.privilege != "INSERT")
-
-    @property
-    def is_short(self) -> bool:
-        """Whether it surely ends soon, and waits for nothing: see :mod:`exdbsql.engine.query.short_statements`."""
-        return self._lazy_short.get() is True
 
     def run_many(self, transaction: Transaction, rows: Sequence[Any]) -> int:
         """Run it for each row of parameters; how many rows changed."""
@@ -349,8 +347,8 @@ class StatementCache:
         path: SearchPath = DEFAULT_PATH,
     ) -> None:
         self.path, self._budget = path, budget
-        self._other_paths: dict[SearchPath, StatementCache] = {}
-        self._in_use: WeakValueDictionary[SearchPath, StatementCache] = WeakValueDictionary()
+        self._other_paths: dict[tuple[SearchPath, DateStyle], StatementCache] = {}
+        self._in_use: WeakValueDictionary[tuple[SearchPath, DateStyle], StatementCache] = WeakValueDictionary()
         self._catalog = catalog
         self.user_functions = user_functions or UserFunctions()
         self._planner = Planner(catalog, self.user_functions, path)
@@ -433,14 +431,14 @@ class StatementCache:
         """A new cache within the same budget."""
         return StatementCache(catalog, self._budget, self.user_functions, path)
 
-    def for_path(self, path: SearchPath) -> "StatementCache":
-        """The cache that the sessions with a search path share."""
-        if path == self.path:
+    def for_path(self, path: SearchPath, style: DateStyle = DEFAULT) -> "StatementCache":
+        """The cache that the sessions with a search path and a DateStyle, which includes the time zone, share."""
+        if path == self.path and (style is DEFAULT or style == DEFAULT):
             return self
-        found = self._in_use.get(path)
+        found = self._in_use.get(key := (path, style))
         if found is None:
-            found = self._in_use.setdefault(path, self.for_catalog(self._catalog, path))
-        _remember(self._other_paths, path, found, _IDLE_PATHS)
+            found = self._in_use.setdefault(key, self.for_catalog(self._catalog, path))
+        _remember(self._other_paths, key, found, _IDLE_PATHS)
         return found
 
     def authorized(self, identity: object) -> dict[str, PlannedStatement]:
@@ -456,33 +454,29 @@ class StatementCache:
         types = tuple(map(own_type, in_order(placeholders, parameters)))
         return self._of(self._planner.prepare(sql, types))
 
-    def find_shape(self, sql: str) -> PlannedStatement | None:
-        """Bind the literals of a text to an existing plan. Repeating the last call costs nothing."""
-        last = self._last_found
-        if last is not None and last[0] is sql and last[1].dictionary is self._catalog.dictionary:
+    def of_known_shape(self, sql: str) -> PlannedStatement | None:
+        """The statement of a new text that differs from a planned one only in its literals, or None.
+
+        Such texts come by the thousand, each once, and must not push out those that come again. A text is therefore
+        kept when it has come twice. One statement may be looked up twice in a row, which counts once.
+        """
+        last, dictionary = self._last_found, self._catalog.dictionary
+        if last is not None and last[0] is sql and last[1].dictionary is dictionary:
+            self._last_found = None
             return last[1]
-        if self._catalog.dictionary is not self._dictionary:
+        if dictionary is not self._dictionary:
             self.forget()
         bound = self._planner.find(sql)
         if bound is None:
             return None
-        planned = self._of(bound)
+        planned, once = self._of(bound), self._once
         self._last_found = sql, planned
-        return planned
-
-    def of_known_shape(self, sql: str) -> PlannedStatement | None:
-        """The statement of a new text that differs from one seen before only in its literals, soon found.
-
-        Such texts come by the thousand, each once; they must not push out those that come again. So a text is kept when
-        it has come twice.
-        """
-        planned = self.find_shape(sql)
-        if planned is None:
-            return None
-        if self._once.pop(hash(sql), False):
+        if once.pop(hash(sql), False):
             self._keep(self.planned, sql, planned, len(planned.literals))
         else:
-            _remember(self._once, hash(sql), True)
+            if len(once) >= LIMIT:
+                once.clear()
+            once[hash(sql)] = True
         return planned
 
     def _of(self, bound: Bound) -> PlannedStatement:

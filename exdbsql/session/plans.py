@@ -16,7 +16,6 @@ from exdbsql.commands.roles import AccessText, hide_passwords
 from exdbsql.commands.settings import Settings
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.truncate import named_table
-from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.txn.catalogs import SessionCatalog
@@ -29,7 +28,6 @@ from exdbsql.schema.errors import Error, IntegrityError, NoQuorumError, Programm
 from exdbsql.schema.model.access import ObjectKey, denied
 from exdbsql.schema.model.search_path import Names, SearchPath, split_identifiers
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.authorization import Authorization, redact_values
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.owner import SessionOwner
@@ -152,8 +150,11 @@ class SessionPlans:
         transaction = self._block.transaction
         private = None if transaction is None else transaction.catalog
         temporary = self._block.temporary_catalog
-        if private is None and temporary is None and self._guard.date_style is DEFAULT:
-            self.catalog, self.statements = self._engine, self._database.statements.for_path(self.path)
+        if private is None and temporary is None:
+            self.catalog, self.statements = (
+                self._engine,
+                self._database.statements.for_path(self.path, self._guard.date_style),
+            )
         else:
             key = self.path, id(private), id(temporary)
             if key not in self._private:  # a routine may switch the role or the search path in each call
@@ -184,7 +185,6 @@ class SessionPlans:
         try:
             if len(sql) > SHORT_TEXT or self._database.is_joining:
                 return None
-            check_text(sql)
             planned: PlannedStatement | None = self._guard.in_own_context(self.statements.of_known_shape, sql)
             if planned is not None and (identity := self.authorization.identity) is not None:
                 self.authorization.authorize(planned)
@@ -198,7 +198,7 @@ class SessionPlans:
         planned = self.planned.get(sql)
         if planned is None and len(sql) <= SHORT_TEXT and not self._guard.running.thread:
             with suppress(Exception):  # running the statement reports it
-                planned = self._guard.in_own_context(self.statements.find_shape, sql)
+                planned = self._guard.in_own_context(self.statements.of_known_shape, sql)
         return planned
 
     def current(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:

@@ -141,7 +141,7 @@ def _unconverted(_: AnyFunction, operand: Expr, *others: Any) -> Expr:
 
 
 @LEVEL_0.replaces(ExpressionBinder.of_common_type)
-def _of_own_types(_: AnyFunction, binder: Any, node: Any, arg: Expr, items: Sequence[Expr], *, is_run: bool) -> Any:
+def _of_own_types(_: AnyFunction, binder: Any, node: Any, arg: Expr, items: Sequence[Expr]) -> Any:
     return items
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.functions.conversions import comparison_types, convert, promoted, retyped
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Compare, Expr, null
 from exdbsql.engine.query.semantics import operators
@@ -31,12 +32,13 @@ def case(binder: ExpressionBinder, node: syntax.Case) -> Expr:
     _refuse_sets(binder, node, [*([] if operand is None else [operand]), *tested, *results], "CASE")
     results, target = _unified(binder, node, results, "CASE")
 
-    def cases(conditions: list[Expr]) -> Expr:
+    def cases(conditions: list[Expr]) -> Case:
         whens = tuple(zip(conditions, results[:-1], strict=True))
         return Case(target, any(r.nullable for r in results), whens, results[-1])
 
     if operand is None or node.operand is None:
-        return cases(tested)
+        listed = literal_lists.find(binder.context, "cases", [when.condition for when in node.whens])
+        return cases(tested) if listed is None else literal_lists.cases(binder.context, listed, cases(tested))
     if operand.type is None:  # a literal or a parameter, of a type of its own in each comparison
         operands = [operand, *[binder.bind(node.operand) for _ in tested[1:]]]
         return cases(_equalities(binder, node, operands, tested))

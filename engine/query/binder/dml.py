@@ -131,13 +131,13 @@ class ChangeBinder:
 
     def _from_values(self, node: syntax.Values, inserted: InsertedRows, *, has_paths: bool) -> Plan:
         context = self.context
-        run = None if has_paths else literal_lists.find_rows(context, node)
+        listed = None if has_paths else literal_lists.find(context, "rows", node.rows)
         sets = SetCalls(context, context.new_rel()) if len(node.rows) == 1 else None
         binder = ExpressionBinder(context, Scope(context), self.queries, "VALUES", None, sets)
         rows = [inserted.row(row, values_of(binder, row.fields, inserted.all_types)) for row in node.rows]
         columns = self._columns_of(rows)
-        if run is not None:
-            return literal_lists.rows(context, run, rows, columns, inserted.positions)
+        if listed is not None:
+            return literal_lists.rows(context, listed, rows, columns, inserted.positions)
         if sets is not None and sets.calls:
             plan, exprs = sets.expand(OneRow(), rows[0])
             return Project(plan, tuple(exprs), columns, len(exprs))

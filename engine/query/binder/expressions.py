@@ -17,6 +17,7 @@ from exdbsql.engine.query.binder import (
     datetimes,
     distances,
     field_domains,
+    literal_lists,
     operator_calls,
     quantifiers,
     records,
@@ -29,7 +30,6 @@ from exdbsql.engine.query.binder import (
     whole_rows,
 )
 from exdbsql.engine.query.binder import catalog_functions as catalog
-from exdbsql.engine.query.binder import literal_lists as runs
 from exdbsql.engine.query.binder.path_functions import under_search_path
 from exdbsql.engine.query.binder.system_relations import table_oid
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
@@ -259,13 +259,13 @@ class ExpressionBinder:
             rows.has_fields(self, i) or isinstance(i, syntax.Subquery) for i in node.items
         ):
             return rows.in_list(self, node)
-        run = runs.find(self.context, node.items, is_list=True)
+        listed = literal_lists.find(self.context, "items", node.items)
         arg = self.bind(node.operand)
         bound_items = [self.bind(item) for item in node.items]
         if arg.type is None:
             _, target = operators.unify(self.context, node, [arg, *bound_items], "IN")
             arg = operators.resolved(self.context, node, arg, target or TEXT, COMPARE)
-        items = self.of_common_type(node, arg, bound_items, is_run=run is not None)
+        items = self.of_common_type(node, arg, bound_items)
         pairs = [
             operators.comparable(self.context, place, "=", arg, item)
             for place, item in zip(node.items, items, strict=True)
@@ -273,15 +273,14 @@ class ExpressionBinder:
         compared, values = pairs[0][0], [value for _, value in pairs]
         if any(other is not compared and other != compared for other, _ in pairs):
             return self._in_by_comparisons(node, arg, items)
-        if run is not None:
-            return InList(BOOLEAN, arg.nullable, compared, runs.items(run, values))
-        return InList(BOOLEAN, arg.nullable or any(v.nullable for v in values), compared, tuple(values))
+        found = InList(BOOLEAN, arg.nullable or any(v.nullable for v in values), compared, tuple(values))
+        return found if listed is None else literal_lists.in_items(self.context, listed, found)
 
     @overridable
-    def of_common_type(self, node: syntax.InList, arg: Expr, items: list[Expr], *, is_run: bool) -> list[Expr]:
+    def of_common_type(self, node: syntax.InList, arg: Expr, items: list[Expr]) -> list[Expr]:
         """The items of an IN list. Two or more items without columns take the type that they share with `arg`."""
         fixed = {i for i, item in enumerate(items) if not used_rels(item)}
-        if len(fixed) < 2 and not is_run:
+        if len(fixed) < 2:
             return items
         try:
             target = common_type([arg.type, *(items[i].type for i in fixed)]) or TEXT

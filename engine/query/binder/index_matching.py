@@ -33,11 +33,12 @@ from exdbsql.engine.query.ir.expressions import (
     Logical,
     Not,
     Param,
+    ParamList,
     conjuncts,
 )
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS, rewrite
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
-from exdbsql.engine.query.parser.lexical import lift_literals
+from exdbsql.engine.query.parser.lexical import find_literals
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
@@ -120,7 +121,7 @@ def _bound(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementCo
 def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementContext, Expr]:
     statement = f"SELECT {text}"
     parsed = parse_statement(statement)
-    context = StatementContext.of(parsed, dictionary, lift_literals(statement).literals)
+    context = StatementContext.of(parsed, dictionary, find_literals(statement))
     scope = Scope(context)
     scope.add(table_source(table, table.name, REL))
     context.next_rel = REL + 1
@@ -165,6 +166,8 @@ class Matcher:
             return False
         if type(mine) not in CHILD_FIELDS:
             return bool(mine == other)
+        if isinstance(mine, InList) and self.same(mine.arg, other.arg, context):
+            self._need_items(mine)
         names = [field.name for field in fields(mine) if field.name != "nullable"]
         return all(self.same(getattr(mine, name), getattr(other, name), context) for name in names)
 
@@ -228,9 +231,15 @@ class Matcher:
                     value = self._value(other, decisive=True)
                     return None if value is _UNKNOWN else [value]
         if isinstance(condition, InList) and self.same(condition.arg, thing, context):
+            self._need_items(condition)
             values = [self._value(item, decisive=True) for item in condition.items]
             return None if _UNKNOWN in values else values
         return None
+
+    def _need_items(self, condition: InList) -> None:
+        """An index may depend on the values of a list, so the statement must be planned with them."""
+        if self.context is not None and any(isinstance(item, ParamList) for item in condition.items):
+            self.context.used_lists.clear()
 
     def _value(self, expr: Expr, *, decisive: bool = False) -> Any:
         """The value of a literal of the statement, on which the plan depends from now on."""

@@ -1,91 +1,180 @@
-"""Binds long literal lists (`parser.literal_lists`) by extending the first item or the sample rows."""
+"""Binds the lists of constants that `parser.literal_lists` finds, by extending the bound rows of their samples.
+
+Each function returns None, or leaves its list unused, if the other rows could mean something that the sample does not
+show. `are_bound` is then false, and the planner binds the whole text.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Case, Column, Compare, Const, Expr, Param, ParamRange
-from exdbsql.engine.query.ir.plan import OutputColumn, ParamRows, Project, rewrite
-from exdbsql.engine.query.parser.literal_lists import NotUsable, Run
-from exdbsql.engine.query.parser.row_layout import RowLayout
+from exdbsql.engine.query.ir.expressions import (
+    Accumulator,
+    Call,
+    Case,
+    Column,
+    Compare,
+    Const,
+    Expr,
+    InList,
+    InSubquery,
+    Param,
+    ParamList,
+)
+from exdbsql.engine.query.ir.plan import OutputColumn, ParamRows, Project, rewrite, walk
+from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.parser.literal_lists import ConstantList
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
-from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER
+from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NUMERIC, SqlType
+
+_SHORT: Final = 256
 
 
-def find(context: StatementContext, nodes: Sequence[syntax.Expression], *, is_list: bool) -> Run | None:
-    """The run that begins with the first of some nodes, which are what the parser saw of it."""
-    if not context.runs.by_offset or not nodes or not isinstance(nodes[0], (syntax.String, syntax.Number)):
+def find(context: StatementContext, kind: str, rows: Sequence[syntax.Expression]) -> ConstantList | None:
+    """The list of which these are the sample rows. The caller must extend it with one of the other functions."""
+    if context.layout is None:
         return None
-    run = context.runs.take(nodes[0].start, is_list=is_list)
-    if run is not None and len(nodes) != run.width:
-        raise NotUsable
-    return run
-
-
-def items(run: Run, bound: Sequence[Expr]) -> tuple[Expr, ...]:
-    """The items of a list of which the first is bound."""
-    first = bound[0]
-    if not isinstance(first, Param) or first.slot != run.first:
-        raise NotUsable
-    return (ParamRange(first.type, False, run.first, run.last - run.first),)
-
-
-def find_rows(context: StatementContext, node: syntax.Values) -> RowLayout | None:
-    """The layout of the run whose sample rows are `node`."""
-    if not context.runs.by_offset:
-        return None
-    for part in tree.walk(node, lambda part: part is node or not isinstance(part, syntax.Statement)):
-        run = context.runs.by_offset.get(part.start)
-        if run is not None and run.layout is not None:
-            if len(node.rows) != len(run.layout.samples):
-                raise NotUsable
-            context.runs.take(part.start, is_list=False)
-            return run.layout
+    slots = {slot for row in rows for slot in _slots(context, row)}
+    for one in context.layout.lists:
+        if any(slots.intersection(column) for column in one.slots):
+            context.found_lists.append(one)
+            return one if one.kind == kind and len(rows) == len(one.slots[0]) else None
     return None
+
+
+def _slots(context: StatementContext, node: syntax.Expression) -> Iterable[int]:
+    match node:
+        case syntax.Cast() | syntax.Prefix():
+            return _slots(context, node.operand)
+        case syntax.Row():
+            return [slot for field in node.fields for slot in _slots(context, field)]
+        case syntax.Operator():
+            return _slots(context, node.right)
+        case syntax.Parameter():
+            return [len(context.literals) + node.number]
+    return [context.slot_of_offset[node.start]] if node.start in context.slot_of_offset else []
+
+
+def are_bound(context: StatementContext) -> bool:
+    """Whether the plan serves all values of all lists."""
+    lists = [] if context.layout is None else context.layout.lists
+    if len(context.used_lists) != len(context.found_lists) or set(context.used_lists) != set(lists):
+        return False
+    slots = [slot for one in lists for column in one.slots for slot in column if slot >= 0]
+    return not any(context.slots[slot].pinned for slot in slots)
+
+
+def in_items(context: StatementContext, one: ConstantList, sample: InList) -> InList:
+    """``arg IN (item, ...)``."""
+    items: list[Expr] = []
+    for form, (slot, item) in enumerate(zip(one.slots[0][: len(one.samples[0])], sample.items, strict=False)):
+        if slot < 0 and isinstance(item, Const):
+            items.append(item)
+            continue
+        if slot < 0 or not gives_the_same(item) or not all(isinstance(e, (Call, Param, Const)) for e in walk(item)):
+            return sample
+        converted = None if isinstance(item, Param) else rewrite(item, _as_accumulator)
+        count = one.forms[0].count(form)
+        items.append(ParamList(item.type, item.nullable, one.slot + form, count, one.most, converted))
+    context.used_lists.append(one)
+    return InList(BOOLEAN, sample.nullable, sample.arg, tuple(items))
+
+
+def _as_accumulator(expr: Expr) -> Expr | None:
+    return Accumulator(expr.type, expr.nullable) if isinstance(expr, Param) else None
+
+
+def in_tuples(context: StatementContext, one: ConstantList, pairs: list[list[tuple[Expr, Expr]]]) -> Expr | None:
+    """``row IN (row, ...)``. `pairs` has the operands of the comparisons with each sample row."""
+    left = tuple(operand for operand, _ in pairs[0])
+    samples = [[value for _, value in row] for row in pairs]
+    if any(tuple(operand for operand, _ in row) != left for row in pairs) or not gives_the_same(left):
+        return None
+    columns = []
+    for values in zip(*samples, strict=True):
+        types = {value.known_type for value in values}
+        if len(types) > 1 and not all(kind.is_integer or kind.name == NUMERIC.name for kind in types):
+            return None
+        widest = next((kind for kind in types if not kind.is_integer), values[0].type)
+        columns.append(OutputColumn("value", widest, any(value.nullable for value in values)))
+    nullable = any(part.nullable for part in left) or any(column.nullable for column in columns)
+    return InSubquery(BOOLEAN, nullable, left, rows(context, one, samples, tuple(columns), range(len(left))))
 
 
 def rows(
     context: StatementContext,
-    layout: RowLayout,
+    one: ConstantList,
     samples: Sequence[Sequence[Expr]],
     columns: tuple[OutputColumn, ...],
     positions: Sequence[int],
 ) -> Project:
-    """All rows of a run. `samples` are the bound sample rows, and `positions` has the output column of each cell."""
-    rel, width = context.new_rel(), len(layout.slots[0])
-    cell_of = {slot: cell for row in layout.samples for cell, slot in enumerate(layout.slots[row])}
+    """All rows of VALUES. `samples` are the bound sample rows, and `positions` has the output column of each cell."""
+    rel, width = context.new_rel(), len(one.cells)
 
-    def change(expr: Expr) -> Expr | None:
-        if isinstance(expr, Param) and expr.slot in cell_of:
-            return Column(expr.type, False, rel, cell_of[expr.slot], f"column{cell_of[expr.slot] + 1}")
-        return None
+    def field(kind: SqlType | None, nullable: bool, at: int) -> Expr:
+        return Column(kind, nullable, rel, at, f"column{at + 1}" if at < width else f"form{at - width + 1}")
 
     exprs = list(samples[0])
     for cell, position in enumerate(positions[:width]):
-        form = Column(INTEGER, False, rel, width + cell, f"form{cell + 1}")
-        whens = tuple(
-            (Compare(BOOLEAN, False, "==", form, Const(INTEGER, False, number)), samples[number][position])
-            for number, row in enumerate(layout.samples)
-            if number and layout.forms[row][cell] == number
-        )
-        if whens:
-            exprs[position] = Case(columns[position].type, columns[position].nullable, whens, exprs[position])
-    source = ParamRows(rel, len(layout.slots), 2 * width, layout.rows)
-    return Project(source, tuple(rewrite(tuple(exprs), change)), columns, len(exprs))
+        values, column = [row[position] for row in samples], columns[position]
+        exprs[position] = _by_form(one, cell, values, column.type, field)
+    context.used_lists.append(one)
+    return Project(ParamRows(rel, one.count, one.most, 2 * width, one.slot), tuple(exprs), columns, len(exprs))
 
 
-def settle(context: StatementContext) -> None:
-    """Give the other literals the types of the first ones, at the end of binding.
+def may_be_text(context: StatementContext, one: ConstantList, node: syntax.Values) -> bool:
+    """Whether the untyped columns of VALUES may become text now. In a short list, they wait for their consumer."""
+    if any("$" in form for column in one.samples for form, _ in column) or context.tree is None:
+        return False
+    return one.most > _SHORT or any(table.query is node for table in tree.find_all(context.tree, syntax.DerivedTable))
 
-    Raises:
-        NotUsable: a run was not dealt with, or one of its literals decided something.
-    """
-    context.runs.check()
-    for run in context.runs.by_offset.values():
-        pairs = run.layout.sample_slots() if run.layout else ((slot, run.first) for slot in range(run.first, run.last))
-        for slot, sample in pairs:
-            if context.slots[sample].pinned:
-                raise NotUsable
-            context.slots[slot].type = context.slots[sample].type
+
+def cases(context: StatementContext, one: ConstantList, sample: Case) -> Case:
+    """``CASE WHEN column = key THEN result ...`` as a lookup of the column's value in a dictionary."""
+    operands = set()
+    for (condition, _), slot in zip(sample.whens, one.slots[0], strict=True):
+        match condition:
+            case Compare(op="==", left=left, right=Param(nullable=False) as key) if key.slot == slot:
+                operands.add(left)
+            case _:
+                return sample
+    if len(operands) > 1 or not gives_the_same(tuple(operands)):
+        return sample
+
+    def call(kind: SqlType | None, nullable: bool, template: str, *args: Expr) -> Expr:
+        return Call(kind, nullable, "case", template, args, strict=False, is_quick=True)
+
+    args = operands.pop(), Param(INTEGER, False, one.slot)
+    row = call(INTEGER, False, "{1}[{0}]", *args)
+    results = [result for _, result in sample.whens]
+    result = _by_form(
+        one, 1, results, sample.type, lambda kind, nullable, at: call(kind, nullable, f"{{0}}[{at}]", row)
+    )
+    context.used_lists.append(one)
+    return Case(sample.type, sample.nullable, ((call(BOOLEAN, False, "({0} in {1})", *args), result),), sample.default)
+
+
+def _by_form(
+    one: ConstantList,
+    cell: int,
+    samples: Sequence[Expr],
+    kind: SqlType | None,
+    field: Callable[[SqlType | None, bool, int], Expr],
+) -> Expr:
+    """The value of a cell in any row, computed like the sample of its form. `field` reads the row's collection."""
+
+    def from_row(expr: Expr) -> Expr | None:
+        is_cell = isinstance(expr, Param) and expr.slot in one.slots[cell]
+        return field(expr.type, expr.nullable, cell) if is_cell else None
+
+    values: tuple[Expr, ...] = rewrite(tuple(samples[: len(one.samples[cell])]), from_row)
+    form = field(INTEGER, False, len(one.cells) + cell)
+    whens = tuple(
+        (Compare(BOOLEAN, False, "==", form, Const(INTEGER, False, number)), value)
+        for number, value in enumerate(values)
+        if value != values[0]
+    )
+    return Case(kind, any(value.nullable for value in values), whens, values[0]) if whens else values[0]

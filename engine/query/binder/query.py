@@ -108,7 +108,7 @@ class QueryBinder:
         return SetOperation(node.op, node.is_all, left, right, tuple(columns))
 
     def _values(self, node: syntax.Values, parent: Scope | None) -> Plan:
-        run = literal_lists.find_rows(self.context, node)
+        listed = literal_lists.find(self.context, "rows", node.rows)
         binder = ExpressionBinder(self.context, Scope(self.context, parent), self, "VALUES")
         rows = [[expr for field in row.fields for expr in expanded(binder, field)] for row in node.rows]
         width = len(rows[0])
@@ -120,11 +120,13 @@ class QueryBinder:
             for row, expr in zip(rows, unified, strict=True):
                 row[i] = expr
             columns.append(OutputColumn(f"column{i + 1}", target, any(row[i].nullable for row in rows)))
-        if run is None:
+        if listed is None or not (
+            all(c.type for c in columns) or literal_lists.may_be_text(self.context, listed, node)
+        ):
             return Values(tuple(tuple(row) for row in rows), tuple(columns))
         rows = [[operators.resolved(self.context, node, e, TEXT) if e.type is None else e for e in r] for r in rows]
         columns = [replace(c, type=c.type or TEXT) for c in columns]
-        return literal_lists.rows(self.context, run, rows, tuple(columns), range(width))
+        return literal_lists.rows(self.context, listed, rows, tuple(columns), range(width))
 
 
 def _selected(node: syntax.Values) -> syntax.Select:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.binder import records, whole_rows
+from exdbsql.engine.query.binder import literal_lists, records, whole_rows
 from exdbsql.engine.query.ir.expressions import (
     Call,
     Compare,
@@ -136,6 +136,14 @@ def in_list(binder: ExpressionBinder, node: syntax.InList) -> Expr:
     items = [(item, values(binder, item, len(left))) for item in node.items]
     for item, right in items:
         check_widths(binder, item, left, right)
+    listed = literal_lists.find(binder.context, "tuples", node.items)
+    if listed is not None and all(part.type is not None for part in left):
+        pairs = [
+            [operators.comparable(binder.context, item, "==", a, b) for a, b in zip(left, right, strict=True)]
+            for item, right in items
+        ]
+        if (found := literal_lists.in_tuples(binder.context, listed, pairs)) is not None:
+            return found
 
     def any_equal(row: list[Expr]) -> Expr:
         equal = [compared(binder, item, "==", row, right) for item, right in items]

@@ -44,6 +44,7 @@ class SelectBinder:
         self._context = context = queries.context
         self._queries = queries
         self._node = node
+        self._pins_outside = context.pin_literals
         self._scope = Scope(context, parent)
         self._locking = Locking(node, self._scope, inherited) if inherited or node.locks else None
 
@@ -55,12 +56,11 @@ class SelectBinder:
         plan = FromBinder(context, self._scope, self._queries, self._locking).bind(node.from_)
         if node.where is not None:
             plan = Filter(plan, (ExpressionBinder(context, self._scope, self._queries, "WHERE").condition(node.where),))
-        pinned = context.pin_literals
-        context.pin_literals = pinned or _compares_expressions(node)
+        context.pin_literals = self._pins_outside or _compares_expressions(node)
         try:
             return self._result(plan)
         finally:
-            context.pin_literals = pinned
+            context.pin_literals = self._pins_outside
 
     def _result(self, plan: Plan) -> Plan:
         context, node, scope, locking = self._context, self._node, self._scope, self._locking
@@ -93,6 +93,7 @@ class SelectBinder:
         locks = () if locking is None else locking.bind(plan, outputs)
         if locks:
             plan = locking_clauses.with_row_ids(plan, locks, context)
+        context.pin_literals = self._pins_outside  # No other expression is compared with the limits.
         order, limits = ordering.numbered(order, outputs), Limits.of(self._queries, node, scope.parent)
         visible = sum(1 for o in outputs if not o.hidden)
         self._check_distinct(visible, len(outputs), order, distinct_on)

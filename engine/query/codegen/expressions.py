@@ -41,7 +41,7 @@ from exdbsql.engine.query.ir.expressions import (
     Logical,
     Not,
     Param,
-    ParamRange,
+    ParamList,
     Quantified,
     RowSubquery,
     ScalarSubquery,
@@ -105,8 +105,8 @@ class ExpressionCompiler:
                 return known or f"{self.frame.env[expr.rel]}[{expr.index}]"
             case Param():
                 return self.module.slot(expr.slot)
-            case ParamRange():
-                return f"*p[{expr.slot}:{expr.slot + expr.count}]"
+            case ParamList():
+                return self._spread(expr)
             case Const():
                 return self.module.constant(expr.value)
             case Call():
@@ -423,7 +423,7 @@ class ExpressionCompiler:
 
     def _item_set(self, expr: InList) -> str | None:
         """A set of the items, made once before the loops; None where they change from row to row."""
-        if not all(isinstance(i, (Const, Param, ParamRange)) for i in expr.items):
+        if not all(isinstance(i, (Const, Param, ParamList)) for i in expr.items):
             return None
         name = self.module.hoisted.get(expr.items)
         if name is None:
@@ -434,6 +434,14 @@ class ExpressionCompiler:
                 self.module.root.add(f"{self.module.companion(name, 'has_null')} = None in {name}")
                 self.module.root.add(f"{name}.discard(None)")
         return name
+
+    def _spread(self, items: ParamList) -> str:
+        values = self.module.slot(items.slot)
+        if items.item is None:
+            return f"*{values}"
+        frame = Frame(self.module, accumulator=self.module.temporary())
+        item = ExpressionCompiler(frame, self.subqueries).value(items.item)
+        return f"*[{item} for {frame.accumulator} in {values}]"
 
     def _array_set(self, expr: InArray) -> str:
         """The values of an array, in a set made once before the loops."""

@@ -25,6 +25,7 @@ from exdbsql.engine.query.ir.expressions import (
     Logical,
     Not,
     Param,
+    ParamList,
     ScalarSubquery,
 )
 from exdbsql.engine.query.ir.plan import Scan, walk
@@ -64,7 +65,7 @@ def is_harmless(parts: Any) -> bool:
         if isinstance(part, Call):
             if not _ARITHMETIC.fullmatch(part.template) or part.names:
                 return False
-        elif isinstance(part, Expr) and not isinstance(part, (*HARMLESS, InList)):
+        elif isinstance(part, Expr) and not isinstance(part, (*HARMLESS, InList, ParamList)):
             return False
     return True
 
@@ -83,7 +84,7 @@ def is_brief(parts: Any, *, is_nested: bool = False) -> bool:
             if part.names and part.name.isalpha() and part.name != "cast":  # it may be user-defined
                 return False
         elif isinstance(part, Expr) and not isinstance(
-            part, (*HARMLESS, InList, Case, Coalesce, Clock, Exists, ScalarSubquery)
+            part, (*HARMLESS, InList, ParamList, Case, Coalesce, Clock, Exists, ScalarSubquery)
         ):
             return False
     return True

@@ -86,8 +86,7 @@ class StreamCompiler:
             case FunctionScan():
                 return self.sets.scan(plan, frame)
             case ParamRows():
-                given = self.module.bind("literal_rows", plan.rows)
-                return [f"for {self.variable(plan.rel, 'given', frame)} in {given}(p)"]
+                return [f"for {self.variable(plan.rel, 'given', frame)} in {self.module.slot(plan.slot)}"]
             case ProjectSet():
                 return self.sets.project(plan, frame, once)
             case GroupingSets():

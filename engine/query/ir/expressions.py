@@ -63,11 +63,16 @@ class Param(Expr):
 
 
 @dataclass(frozen=True, slots=True)
-class ParamRange(Expr):
-    """Consecutive parameters of one type that are the items of a list."""
+class ParamList(Expr):
+    """Items of an `InList`: the tuple at `slot`, which has about `count` values and at most `most`.
+
+    `item` computes an item from a value, which is its `Accumulator`. None stands for the value itself.
+    """
 
     slot: int
     count: int
+    most: int
+    item: Expr | None
 
 
 @dataclass(frozen=True, slots=True)

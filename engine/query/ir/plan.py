@@ -176,12 +176,13 @@ class FunctionScan(Plan):
 
 @dataclass(frozen=True, slots=True)
 class ParamRows(Plan):
-    """Relation `rel`: the `count` rows that the function `rows` makes of the statement's parameters."""
+    """Relation `rel`: the rows in the parameter at `slot`. There are about `count`, and at most `most`."""
 
     rel: int
     count: int
+    most: int
     width: int
-    rows: Callable[[tuple[Any, ...]], Iterator[tuple[Any, ...]]]
+    slot: int
 
 
 @dataclass(frozen=True, slots=True)

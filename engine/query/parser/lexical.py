@@ -4,11 +4,12 @@ The *shape* of a statement is the text between its literals and the kind of each
 cache. On a cache miss the original text is parsed, so error positions stay correct. A literal is found in the syntax
 tree by its offset.
 
-One regular expression splits text that has only words, numbers and plain strings. The lexer reads all other text.
+One regular expression cuts the text that drivers and ORMs write. The lexer reads a text with rarer tokens.
 Anything that is not a plain literal stays in the key, which is always correct and only reduces sharing.
 """
 
 import re
+from collections.abc import Callable, Iterable, Iterator
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
@@ -18,16 +19,35 @@ from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NUMERIC, SqlType
 
-_STRING = r"'[^']*(?:''[^']*)*'"
-_NUMBER = r"(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?"
-_PLAIN: Final = re.compile(rf"(?=['\d.])({_STRING}|(?<![\w$.\x80-\U0010ffff]){_NUMBER}(?![\w$.]))")
-_LITERAL: Final = re.compile(rf"{_STRING}|{_NUMBER}")
-_NEEDS_CARE: Final = re.compile(r"[\"$\\]|--|/\*|[A-Za-z_&]'|'\s+'")
+_STRING: Final = r"'[^']*+(?:''[^']*+)*+'"
+_ESCAPED: Final = r"'[^'\\]*+(?:(?:''|\\\\)[^'\\]*+)*+'"
+"""The strings after E that are lifted: those whose only escape is the doubled backslash, as drivers write them."""
+_NUMBER: Final = r"(?:[0-9]++(?:\.[0-9]*+)?+|\.[0-9]++)(?:[eE][+-]?[0-9]++)?+"
+_PLAIN: Final = r"""[^'"0-9$./:-]*+"""
+_PIECE: Final = re.compile(
+    rf"""( {_PLAIN} (?: (?:
+          "(?<!&") [^"]*+ " (?: \." [^"]*+ " )?+
+        | \.(?![0-9]) | -(?!-) | /(?!\*) | : (?: :\w++\([0-9,\ ]++\) )?+
+        | (?<=[^\W\d]) [0-9][\w$]*+
+        | \$[0-9]++(?![\w$.])
+        | --[^\r\n]*+ | /\* (?: [^*/]++ | \*(?!/) | /(?!\*) )*+ \*/
+    ) {_PLAIN} )*+ )
+    (?: ( (?<![\w$.])(?<![^\x00-\x7f]) {_NUMBER} (?![\w$.])
+        | (?: (?<![\w&]) {_STRING} | (?<=[\ (,=\[][eE]) {_ESCAPED} ) (?!\s*+(?:'|--)) )
+      | (.?).* )""",
+    re.VERBOSE | re.DOTALL,
+)
+"""Its groups are the text up to a literal, the literal, and in its place the start of a token that needs the lexer."""
+_LITERAL: Final = re.compile(rf"{_STRING}|[eE]{_ESCAPED}|{_NUMBER}")
 
-_new: Final = tuple.__new__
 _MAX_INTEGER_LENGTH: Final = 400
 INTEGER_MAX: Final = 2**31 - 1
 BIGINT_MAX: Final = 2**63 - 1
+
+INTEGER_MARK, BIGINT_MARK, NUMERIC_MARK, STRING_MARK = "\x01", "\x02", "\x03", "\x04"
+
+Lifted = tuple[tuple[str, ...], list[Any]]
+"""A shape, in which text alternates with the marks of literals, and the values: int, or the text of the others."""
 
 
 class Literal(NamedTuple):
@@ -44,65 +64,78 @@ class Literal(NamedTuple):
     type: SqlType | None
 
 
-class LiftedText(NamedTuple):
-    """A statement's text cut at its literals: `key` names the shape, `literals` are in the order of the text."""
-
-    key: tuple[object, ...]
-    literals: tuple[Literal, ...]
-
-
-def lift_literals(text: str) -> LiftedText:
+def lift_literals(text: str) -> Lifted:
     """Cut `text` at its plain string and number literals."""
-    if _has_mark(text) and _NEEDS_CARE.search(text) is not None:
-        return _lift_carefully(text)
-    parts = _PLAIN.split(text)
-    if len(parts) == 1:
-        return LiftedText((text,), ())
-    key: list[Any] = parts[::2]
-    literals = []
-    offset = 0
-    for i in range(1, len(parts), 2):
-        offset += len(parts[i - 1])
-        part = parts[i]
-        if len(part) < 10 and part.isdigit():
-            literals.append(_new(Literal, (offset, int(part), INTEGER)))
-            key.append(INTEGER.name)
+    return _lifted(_PIECE.findall(text)) or _lifted(_scanned(text))  # type: ignore[return-value]  # the lexer reads all
+
+
+def _lifted(pieces: Iterable[tuple[str, str, str]]) -> Lifted | None:
+    shape: list[str] = []
+    values: list[Any] = []
+    for gap, literal, other in pieces:
+        if len(literal) < 10 and literal.isdigit():
+            shape += gap, INTEGER_MARK
+            values.append(int(literal))
+        elif not literal:
+            shape.append(gap)
+            return None if other else (tuple(shape), values)
+        elif literal[0] == "'":
+            value = literal[1:-1].replace("''", "'")
+            if is_relative(value):
+                return None
+            if gap[-1:] in ("e", "E"):
+                gap, value = gap[:-1], value.replace("\\\\", "\\")
+            shape += gap, STRING_MARK
+            values.append(value)
+        elif len(literal) < 20 and literal.isdigit() and (number := int(literal)) <= BIGINT_MAX:
+            shape += gap, INTEGER_MARK if number <= INTEGER_MAX else BIGINT_MARK
+            values.append(number)
         else:
-            literals.append(literal := read_literal(part, offset))
-            key.append(None if literal.type is None else literal.type.name)
-        offset += len(part)
-    return _new(LiftedText, (tuple(key), tuple(literals)))
+            shape += gap, NUMERIC_MARK
+            values.append(literal)
+    raise AssertionError("the last piece has no literal")
 
 
-def _has_mark(text: str) -> bool:
-    """Whether a text may need care: without these signs it does not, and they are sooner looked for one by one."""
-    return "'" in text or '"' in text or "$" in text or "\\" in text or "--" in text or "/*" in text
-
-
-def _lift_carefully(text: str) -> LiftedText:
-    parts: list[str] = []
-    literals: list[Literal] = []
+def _scanned(text: str) -> Iterator[tuple[str, str, str]]:
+    """The groups of `_PIECE`, found by the lexer. An E at the end of a gap always belongs to the string after it."""
     last = 0
     for kind, value, start, end in scan(text):
         if kind is TokenKind.STRING or kind is TokenKind.NUMBER:
             start += text[start] in "nN"
-            if _LITERAL.fullmatch(text, start, end) and not is_relative(value):
-                parts.append(text[last:start])
-                literals.append(read_literal(text[start:end], start))
+            if _LITERAL.fullmatch(text, start, end) and not is_relative(value) and text[start - 1] not in "eE":
+                start += text[start] in "eE"
+                yield text[last:start], text[start:end], ""
                 last = end
-    parts.append(text[last:])
-    return _shape(parts, literals)
+    yield text[last:], "", ""
 
 
-def _shape(parts: list[str], literals: list[Literal]) -> LiftedText:
-    kinds = [None if literal.type is None else literal.type.name for literal in literals]
-    return LiftedText((*parts, *kinds), tuple(literals))
+def find_literals(text: str) -> tuple[Literal, ...]:
+    """The literals that `lift_literals` lifts, with their offsets and types."""
+    pieces = _PIECE.findall(text)
+    lifted = _lifted(pieces) or _lifted(pieces := list(_scanned(text)))
+    assert lifted is not None
+    literals, offset = [], 0
+    for (gap, literal, _), kept, value in zip(pieces, lifted[0][::2], lifted[1], strict=False):
+        start = offset + len(kept)
+        literals.append(Literal(start, value, None) if literal[0] == "'" else read_number(literal, start))
+        offset += len(gap) + len(literal)
+    return tuple(literals)
 
 
-def read_literal(text: str, start: int) -> Literal:
-    """The literal that `text` spells, quotes included."""
-    if text[0] == "'":
-        return Literal(start, text[1:-1].replace("''", "'"), None)
+def spelled(mark: str, value: Any) -> str:
+    """The text of a lifted value."""
+    return "'" + value.replace("'", "''") + "'" if mark == STRING_MARK else str(value)
+
+
+def reader_of(literal: Literal, target: SqlType | None) -> Callable[[str], Any] | None:
+    """What makes a value of type `target` from the lifted value of such a literal; None if it is one already."""
+    if literal.type is not None:
+        return plain_numeric if literal.type == NUMERIC else None
+    return target.parse if target is not None and (not target.is_text or target.name == "name") else None
+
+
+def read_number(text: str, start: int) -> Literal:
+    """The literal that an unsigned number spells."""
     if text.isdigit() and len(text) <= _MAX_INTEGER_LENGTH:
         number = int(text)
         return Literal(start, number if number <= BIGINT_MAX else Decimal(number), type_of_integer(number))

@@ -20,7 +20,7 @@ from exdbsql.engine.query.ir.expressions import (
     InList,
     InSubquery,
     IsNull,
-    ParamRange,
+    ParamList,
 )
 from exdbsql.engine.query.ir.plan import RangeAccess, Scan, used_rels
 from exdbsql.engine.query.ir.volatility import is_volatile
@@ -45,7 +45,7 @@ class OneOf:
         """The estimated number of values."""
         match self.condition:
             case InList(items=items):
-                return float(sum(i.count if isinstance(i, ParamRange) else 1 for i in items))
+                return float(sum(i.count if isinstance(i, ParamList) else 1 for i in items))
             case InSubquery(plan=plan):
                 return estimate(plan, statistics)
             case InArray(array=Const(value=Array() as array)):

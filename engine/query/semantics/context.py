@@ -4,14 +4,14 @@ The parameter tuple holds the lifted literals in text order, followed by the use
 plan depends on its value, as in ORDER BY 1, numeric(10,2) or a LIKE range. Pinned literals are part of the cache key.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
-from exdbsql.engine.query.parser.lexical import Literal, read_literal
-from exdbsql.engine.query.parser.literal_lists import Runs
+from exdbsql.engine.query.parser.lexical import Literal, read_number, reader_of
+from exdbsql.engine.query.parser.literal_lists import ConstantList, Layout
 from exdbsql.engine.query.semantics.name_log import NameLog
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.variables import VariableUses
@@ -50,6 +50,7 @@ class Slot:
         pinned: the plan depends on the value.
         precision: the declared precision of the type that the context suggested.
         given: the type comes from the value, not from the context.
+        is_expression: the literal was bound as one. Others, such as a label or a collation, count as pinned.
     """
 
     type: SqlType | None = None
@@ -57,6 +58,7 @@ class Slot:
     pinned: bool = False
     precision: int | None = None
     given: bool = False
+    is_expression: bool = False
 
     def reuse(self) -> None:
         """Note a further use, in which the value must be of the slot's type exactly."""
@@ -70,6 +72,9 @@ class StatementContext:
 
     Attributes:
         only_checks: the plan of a stored view is made only to validate the view or to find its columns.
+        layout: set if the text is the sample of one with lists. Their collections count as the last `literals`.
+        lifted_values: the values of the text that the sample stands for.
+        found_lists, used_lists: the lists that the binder has met, and those that it could extend.
         session_names: in the query of a view, the names of the session. The system catalogs show its database.
         variables: set for a statement of a routine, which has no lifted literals and no other parameters.
         called: the routine of the dictionary that each call means.
@@ -96,7 +101,10 @@ class StatementContext:
     only_checks: bool = False
     has_queries_in_from: bool = False
     name_log: NameLog | None = None
-    runs: Runs = field(default_factory=Runs)
+    layout: Layout | None = None
+    lifted_values: Sequence[Any] = ()
+    found_lists: list[ConstantList] = field(default_factory=list)
+    used_lists: list[ConstantList] = field(default_factory=list)
     made: dict[str, Any] = field(default_factory=dict)
     session_names: Names | None = None
     variables: VariableUses | None = None
@@ -156,6 +164,7 @@ class StatementContext:
         """The expression for a literal of the text: a parameter where it was lifted, else a constant."""
         slot = self.slot_of_offset.get(node.start)
         if slot is not None and not self.pin_literals and not self.slots[slot].pinned:
+            self.slots[slot].is_expression = True
             return Param(self.slots[slot].type, False, slot)
         literal = self._value_of(node, slot)
         if slot is not None:
@@ -165,7 +174,7 @@ class StatementContext:
     def _value_of(self, node: syntax.String | syntax.Number, slot: int | None) -> Literal:
         if slot is not None:
             return self.literals[slot]
-        return Literal(0, node.value, None) if isinstance(node, syntax.String) else read_literal(node.text, 0)
+        return Literal(0, node.value, None) if isinstance(node, syntax.String) else read_number(node.text, 0)
 
     def literal_value(self, node: syntax.String | syntax.Number) -> Any:
         """The value of a literal that the plan depends on."""
@@ -173,6 +182,21 @@ class StatementContext:
         if slot is not None:
             self.slots[slot].pinned = True
         return self._value_of(node, slot).value
+
+    def readers(self) -> list[Callable[[str], Any] | None]:
+        """For each literal, what converts its lifted value to the type that it has by now."""
+        return [reader_of(literal, slot.type) for literal, slot in zip(self.literals, self.slots, strict=False)]
+
+    def literal_values(self) -> Sequence[Any]:
+        """The values of the literals' slots for this text, for estimates. A list has NULL for its parameters."""
+        readers, layout = self.readers(), self.layout
+        if layout is None:
+            return [
+                read(str(one.value)) if read else one.value for one, read in zip(self.literals, readers, strict=True)
+            ]
+        pairs = zip(self.lifted_values, map(readers.__getitem__, layout.origins), strict=False)
+        values = [read(value) if read else value for value, read in pairs]
+        return layout.arranged(values + [None] * (len(layout.origins) - len(values)))
 
     def parameter(self, number: int) -> Param:
         """The user's parameter `number`, from 0."""

@@ -6,7 +6,6 @@ from operator import attrgetter
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.query.parser.lexical import Literal
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
 
 CACHED_SHAPES: Final = 1024
@@ -30,19 +29,19 @@ class Shape(Generic[P]):
     known: tuple[tuple[int, ...], dict[tuple[Any, ...], P]] = field(default_factory=lambda: ((), {}))
     """Which literals are pinned, and the plans. They form one value, so that a thread sees a matching pair."""
 
-    def find(self, literals: Sequence[Literal]) -> P | None:
-        """The plan for these literals, or None."""
+    def find(self, values: Sequence[Any]) -> P | None:
+        """The plan for these lifted values, or None."""
         pinned, variants = self.known
-        return variants.get(tuple(literals[i].value for i in pinned) if pinned else ())
+        return variants.get(tuple([values[i] for i in pinned]) if pinned else ())
 
-    def add(self, plan: P, its_pinned: set[int], literals: Sequence[Literal]) -> None:
+    def add(self, plan: P, its_pinned: set[int], values: Sequence[Any]) -> None:
         """Add a plan that depends on the literals at the positions `its_pinned`."""
         pinned, variants = self.known
         if not its_pinned <= set(pinned):
             pinned, variants = tuple(sorted(its_pinned.union(pinned))), {}
             self.known = pinned, variants
         make_room(variants, _CACHED_VARIANTS)
-        variants[tuple(literals[i].value for i in pinned)] = plan
+        variants[tuple([values[i] for i in pinned])] = plan
 
     def only(self, keeps: Callable[[PlanDependencies], bool]) -> "Shape[P]":
         """A shape with the plans whose dependencies pass a test."""

@@ -116,6 +116,6 @@ def history(seed, steps):
 @pytest.mark.slow
 def test_two_sessions(seed, steps, monkeypatch):
     fast = list(history(seed, steps))
-    monkeypatch.setattr("exdbsql.engine.query.prepare.compile_write", lambda *_: None)
+    monkeypatch.setattr("exdbsql.engine.query.compilation.compile_write", lambda *_: None)
     for found, expected in zip(fast, history(seed, steps), strict=True):
         assert found == expected

@@ -5,8 +5,9 @@ from typing import Any
 import pytest
 
 import exdbsql
+from exdbsql.engine.query import prepare
 from exdbsql.engine.query.parser.lexical import lift_literals
-from exdbsql.engine.query.parser.literal_lists import shortened
+from exdbsql.engine.query.parser.literal_lists import find_layout
 
 MANY = 300
 
@@ -25,11 +26,47 @@ def values(rows: list[tuple[Any, ...]]) -> str:
 
 def test_what_the_parser_is_given() -> None:
     text = f"SELECT 1 WHERE a IN ({', '.join(map(str, range(MANY)))}) AND b = 7"
-    short, runs = shortened(text, lift_literals(text).literals)
-    assert len(short) == len(text)
-    assert " ".join(short.split()) == "SELECT 1 WHERE a IN (0 ) AND b = 7"
-    (run,) = runs.by_offset.values()
-    assert (run.first, run.last, run.width) == (1, MANY + 1, 1)
+    shape, lifted = lift_literals(text)
+    layout = find_layout(shape)
+    assert layout.sample_text(lifted).replace(" ", "") == "SELECT1WHEREaIN(299,299)ANDb=7"
+    assert layout.arranged(lifted) == (1, 299, 299, 7, tuple(range(MANY)))
+
+
+@pytest.mark.parametrize(
+    ("pattern", "item", "separator", "plans"),
+    [
+        ("SELECT * FROM t WHERE id IN ({})", "{}", ", ", 1),
+        ("SELECT * FROM t WHERE (id) IN ({})", "(-{})", ", ", 1),
+        ("SELECT * FROM t WHERE day NOT IN (NULL, {})", "'2024-01-{}'::date", ",", 1),
+        ("SELECT * FROM t WHERE (id, name) IN ({})", "({0}, 'n{0}')", ", ", 1),
+        ("SELECT DISTINCT name FROM t WHERE id IN ({}) LIMIT 5", "{}", ", ", 1),
+        ("UPDATE t SET price = CASE {} ELSE NULL END", "WHEN (t.id = {0}) THEN {0}.5", " ", 1),
+        ("INSERT INTO t VALUES {} ON CONFLICT DO NOTHING", "({}, 'x', NULL, DEFAULT)", ", ", 2),
+        ("SELECT * FROM t WHERE id IN ({})", "${}::INTEGER", ", ", 2),
+        ("INSERT INTO t (id, name) VALUES {} ON CONFLICT DO NOTHING", "((${}::smallint)::bigint, 'x')", ", ", 2),
+    ],
+)
+def test_lists_of_different_lengths_share_plans(con, monkeypatch, pattern, item, separator, plans):
+    compiled, original = [], prepare.compile_source
+    monkeypatch.setattr(prepare, "compile_source", lambda *given: compiled.append(given) or original(*given))
+    for count in range(2, 15):
+        numbers = range(1, count + 1)
+        con.execute(pattern.format(separator.join(map(item.format, numbers))), list(numbers) if "$" in item else None)
+    assert len(compiled) == plans
+
+
+def test_a_partial_index_serves_the_lists_that_imply_its_condition(con):
+    con.execute("INSERT INTO t SELECT g, 'n' || g % 50, g FROM generate_series(1, 500) g")
+    con.execute("CREATE INDEX few ON t (price) WHERE name IN ('n1', 'n2', 'n3')")
+    for names, count in (("'n1', 'n2'", 2), ("'n1', 'n4'", 2), ("'n5', 'n4', 'n1'", 3)):
+        query = f"SELECT id FROM t WHERE name IN ({names}) AND price BETWEEN 1 AND 9"
+        assert len(con.execute(query).fetchall()) == count
+        assert ("few" in str(con.execute(f"EXPLAIN {query}").fetchall())) == ("n4" not in names)
+
+
+def test_literals_that_decide_the_result_are_not_shared(con):
+    assert [con.execute(f"SELECT 1 AS '{name}'").description[0][0] for name in "ab"] == ["a", "b"]
+    assert [str(con.execute(f"SELECT DISTINCT {x}").fetchone()[0]) for x in ("1.0", "1.00")] == ["1.0", "1.00"]
 
 
 def test_insert_of_many_rows(con: exdbsql.Connection) -> None:

@@ -1,0 +1,149 @@
+"""A compiled statement with all its forms, and that statement with the literals of one text."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.codegen.bulk import BulkChange
+from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
+from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath
+from exdbsql.engine.query.ir.plan import Origin
+from exdbsql.engine.query.lazy import Lazy
+from exdbsql.engine.query.replanning import Run
+from exdbsql.engine.query.semantics.context import Slot
+from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, groups_to_try
+from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values
+from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
+from exdbsql.engine.txn.routine_host import RoutineCall
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.lock_modes import TableLocks
+from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import Requirement
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Sequence as SequenceDefinition
+from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.syntax.parse import Placeholders
+from exdbsql.schema.types.sql_types import SqlType
+
+_INVALID: Final = (ProgrammingError, NotSupportedError, DataError)
+
+
+@dataclass(frozen=True, slots=True)
+class ResultColumn:
+    """A column of a result."""
+
+    name: str
+    type: SqlType
+    origin: Origin | None = None
+
+
+@dataclass(frozen=True, slots=True, weakref_slot=True)
+class PreparedStatement:
+    """A statement ready to run, any number of times, with any transaction of its database.
+
+    Attributes:
+        kind: ``select``, ``insert``, ``update``, ``delete``, ``call`` or ``explain``.
+        columns: of the result; None where `run` gives a count of rows.
+        parameters: the placeholders.
+        source: the generated Python.
+        explanation: the plan as lines of text.
+        writes: whether it changes a table.
+        tables: names of the tables it touches.
+        requirements: the privileges that it needs.
+        dependencies: the objects that it was planned for.
+        kinds: the kinds of these tables.
+        written_table: the table that it changes, or None.
+        converters: convert the user's values to the types of `slots`.
+        generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
+        prepare_typed: plans a text with given parameter types, for a dictionary under which this plan is valid.
+        read: the fast path of a small query.
+        stream: the streaming form of a query, which returns an iterator.
+        bounding_stores: for a query, tables whose cross product is about as large as its result at most.
+        unbounded_columns: for a query, the positions at which it may build values of any size.
+        short: generates the short form of a change with the given steps, if it has one.
+        table_locks: the weak locks that it takes.
+        bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
+        is_short: whether it finishes quickly and never blocks.
+        sequence_demand: for a short change, the number of values that it takes, by sequence.
+        is_index_read: whether it reads one index range and never blocks.
+        calls_routines: whether it calls a routine of the dictionary.
+        calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
+        procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
+        size_bytes: an estimate of the memory that it takes.
+    """
+
+    kind: str
+    columns: tuple[ResultColumn, ...] | None
+    parameters: Placeholders
+    source: str
+    explanation: Lazy[list[str]] = field(repr=False)
+    writes: bool
+    tables: tuple[str, ...]
+    requirements: tuple[Requirement, ...]
+    dependencies: PlanDependencies = field(repr=False)
+    kinds: frozenset[TableKind]
+    written_table: str | None
+    converters: tuple[Converter | None, ...] = field(repr=False)
+    generic_converters: tuple[Converter | None, ...] = field(repr=False)
+    slots: tuple[Slot, ...] = field(repr=False)
+    prepare_typed: Callable[[Dictionary, str, ParameterTypes], Bound] = field(repr=False)
+    call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
+    read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
+    stream: Lazy[Run] = field(repr=False, default_factory=Lazy)
+    bounding_stores: Lazy[list[TableStore]] = field(repr=False, default_factory=Lazy)
+    unbounded_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
+    short: Callable[[int], WriteFastPath | None] = field(repr=False, default=lambda steps: None)
+    table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
+    bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
+    is_index_read: Lazy[bool] = field(repr=False, default_factory=Lazy)
+    sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)
+    is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
+    size_bytes: int = 0
+    calls_routines: bool = False
+    calls_volatile: bool = False
+    procedure: RoutineCall | None = None
+
+    def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:
+        """Execute the statement and return its rows, or the count of changed rows if it has no result columns.
+
+        `params` comes from ``Bound.bind``. An error rolls back only this statement.
+        """
+        return self.call(txn, params)  # type: ignore[no-any-return]  # generated code
+
+
+class Bound(NamedTuple):
+    """A prepared statement and the literals of one text. It is valid for `dictionary`."""
+
+    statement: PreparedStatement
+    literals: tuple[Any, ...]
+    sql: str
+    dictionary: Dictionary
+
+    def typed(self, types: ParameterTypes) -> Bound:
+        """The typed plan. A parameter whose own type makes the statement invalid keeps the type of its context."""
+        prepare = partial(self.statement.prepare_typed, self.dictionary)
+        with suppress(*_INVALID):
+            return prepare(self.sql, types)
+        best = self
+        accepted: set[int] = set()
+        for group in groups_to_try(self.statement.slots, types):
+            tried = accepted | group
+            with suppress(*_INVALID):
+                best = prepare(self.sql, tuple(t if i in tried else None for i, t in enumerate(types)))
+                accepted = tried
+        return best
+
+    def bind(self, params: Parameters | None = None) -> tuple[Any, ...]:
+        """The parameter tuple of a run: the literals and the user's values, converted.
+
+        Raises ProgrammingError where number or names are wrong, DataError where a value does not fit.
+        """
+        statement = self.statement
+        if not params and not statement.converters:
+            return self.literals
+        return self.literals + bind_values(statement.parameters, statement.converters, params)
