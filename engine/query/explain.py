@@ -362,7 +362,7 @@ def show(expr: Any) -> str:
         case Column():
             return str(expr.name)
         case ParamList():
-            return f"{expr.count} values"
+            return f"{expr.count} value{'s' * (expr.count > 1)}"
         case Param():
             return f"${expr.slot + 1}"
         case Const():

@@ -454,23 +454,29 @@ class StatementCache:
         types = tuple(map(own_type, in_order(placeholders, parameters)))
         return self._of(self._planner.prepare(sql, types))
 
-    def of_known_shape(self, sql: str) -> PlannedStatement | None:
-        """The statement of a new text that differs from a planned one only in its literals, or None.
-
-        Such texts come by the thousand, each once, and must not push out those that come again. A text is therefore
-        kept when it has come twice. One statement may be looked up twice in a row, which counts once.
-        """
+    def find_shape(self, sql: str) -> PlannedStatement | None:
+        """Bind the literals of a text to an existing plan. Repeating the last call costs nothing."""
         last, dictionary = self._last_found, self._catalog.dictionary
         if last is not None and last[0] is sql and last[1].dictionary is dictionary:
-            self._last_found = None
             return last[1]
         if dictionary is not self._dictionary:
             self.forget()
         bound = self._planner.find(sql)
         if bound is None:
             return None
-        planned, once = self._of(bound), self._once
+        planned = self._of(bound)
         self._last_found = sql, planned
+        return planned
+
+    def of_known_shape(self, sql: str) -> PlannedStatement | None:
+        """`find_shape` for a text that is about to run.
+
+        New texts come by the thousand, each once, and must not push out those that come again. A text is therefore
+        kept when it has come twice.
+        """
+        planned, once = self.find_shape(sql), self._once
+        if planned is None:
+            return None
         if once.pop(hash(sql), False):
             self._keep(self.planned, sql, planned, len(planned.literals))
         else:

@@ -198,7 +198,7 @@ class SessionPlans:
         planned = self.planned.get(sql)
         if planned is None and len(sql) <= SHORT_TEXT and not self._guard.running.thread:
             with suppress(Exception):  # running the statement reports it
-                planned = self._guard.in_own_context(self.statements.of_known_shape, sql)
+                planned = self._guard.in_own_context(self.statements.find_shape, sql)
         return planned
 
     def current(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:

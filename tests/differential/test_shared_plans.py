@@ -104,7 +104,10 @@ def filled(connection, kind=""):
     return closing(connection)
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 40))])
+@pytest.mark.parametrize(
+    "seed",
+    [pytest.param(0, marks=pytest.mark.slow), *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(1, 40))],
+)
 def test_a_shared_plan_answers_like_the_plan_of_the_text(seed, monkeypatch):
     texts = list(statements(seed, 4))
     cases = [*((sql, None) for sql in texts), *map(with_parameters, texts)]

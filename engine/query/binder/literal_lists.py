@@ -21,6 +21,7 @@ from exdbsql.engine.query.ir.expressions import (
     InSubquery,
     Param,
     ParamList,
+    conjunction,
 )
 from exdbsql.engine.query.ir.plan import OutputColumn, ParamRows, Project, rewrite, walk
 from exdbsql.engine.query.ir.volatility import gives_the_same
@@ -100,8 +101,18 @@ def in_tuples(context: StatementContext, one: ConstantList, pairs: list[list[tup
             return None
         widest = next((kind for kind in types if not kind.is_integer), values[0].type)
         columns.append(OutputColumn("value", widest, any(value.nullable for value in values)))
-    nullable = any(part.nullable for part in left) or any(column.nullable for column in columns)
-    return InSubquery(BOOLEAN, nullable, left, rows(context, one, samples, tuple(columns), range(len(left))))
+
+    def membership(places: Sequence[int]) -> Expr:
+        whole = _rows(context, one, samples, tuple(columns), range(len(left)))
+        args, exprs = tuple(left[at] for at in places), tuple(whole.exprs[at] for at in places)
+        kept = tuple(columns[at] for at in places)
+        nullable = any(part.nullable for part in (*args, *exprs))
+        return InSubquery(BOOLEAN, nullable, args, Project(whole.child, exprs, kept, len(places)))
+
+    # The tests of single columns follow from that of the row, and can use indexes.
+    tests = [*(membership([at]) for at in range(len(left)) if len(left) > 1), membership(range(len(left)))]
+    context.used_lists.append(one)
+    return conjunction(tests)
 
 
 def rows(
@@ -112,6 +123,17 @@ def rows(
     positions: Sequence[int],
 ) -> Project:
     """All rows of VALUES. `samples` are the bound sample rows, and `positions` has the output column of each cell."""
+    context.used_lists.append(one)
+    return _rows(context, one, samples, columns, positions)
+
+
+def _rows(
+    context: StatementContext,
+    one: ConstantList,
+    samples: Sequence[Sequence[Expr]],
+    columns: tuple[OutputColumn, ...],
+    positions: Sequence[int],
+) -> Project:
     rel, width = context.new_rel(), len(one.cells)
 
     def field(kind: SqlType | None, nullable: bool, at: int) -> Expr:
@@ -121,7 +143,6 @@ def rows(
     for cell, position in enumerate(positions[:width]):
         values, column = [row[position] for row in samples], columns[position]
         exprs[position] = _by_form(one, cell, values, column.type, field)
-    context.used_lists.append(one)
     return Project(ParamRows(rel, one.count, one.most, 2 * width, one.slot), tuple(exprs), columns, len(exprs))
 
 

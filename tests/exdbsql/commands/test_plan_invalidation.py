@@ -6,7 +6,7 @@ import weakref
 import pytest
 
 import exdbsql
-from exdbsql.engine.query import prepare
+from exdbsql.engine.query import compilation
 
 SCHEMA = """
 CREATE ROLE ann; CREATE SCHEMA first; GRANT ALL ON SCHEMA first TO ann;
@@ -62,7 +62,7 @@ def test_unrelated_ddl_compiles_nothing(con, monkeypatch, role, ddl):
         repeat(con, *statement)
     run(con, f"RESET ROLE; {ddl}; SET ROLE {role}")
     for compiler in ("bind_statement", "compile_statement"):
-        monkeypatch.setattr(prepare, compiler, None)
+        monkeypatch.setattr(compilation, compiler, None)
     assert [repeat(con, *statement) for statement in STATEMENTS][:3] == [[(10,)], [(10,)], [(10, 1)]]
 
 

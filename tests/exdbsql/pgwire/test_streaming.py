@@ -9,7 +9,7 @@ from psycopg import errors
 
 from exdbsql.commands.copy import writing
 from exdbsql.commands.result_rows import ResultRows
-from exdbsql.engine.query import prepare
+from exdbsql.engine.query import compilation
 from exdbsql.schema.base.preemption import is_scheduled
 from exdbsql.server import scheduler
 from exdbsql.session import streams
@@ -139,9 +139,9 @@ def test_copy_writes_wide_rows_one_by_one():
     ],
 )
 def test_the_streaming_form_is_compiled_only_if_the_result_can_be_large(connect, monkeypatch, sql, is_compiled):
-    client, compiled, compile_stream = connect(), [], prepare.compile_stream
+    client, compiled, compile_stream = connect(), [], compilation.compile_stream
     client.execute("CREATE TABLE m AS SELECT generate_series(1, 20) a")
-    monkeypatch.setattr(prepare, "compile_stream", lambda *given: compiled.append(1) or compile_stream(*given))
+    monkeypatch.setattr(compilation, "compile_stream", lambda *given: compiled.append(1) or compile_stream(*given))
     assert len(client.execute(sql).fetchall()) >= 20
     assert bool(compiled) == is_compiled
 

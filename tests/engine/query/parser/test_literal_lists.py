@@ -64,6 +64,12 @@ def test_a_partial_index_serves_the_lists_that_imply_its_condition(con):
         assert ("few" in str(con.execute(f"EXPLAIN {query}").fetchall())) == ("n4" not in names)
 
 
+def test_a_list_of_rows_uses_an_index(con):
+    con.execute("INSERT INTO t SELECT g, 'n' || g FROM generate_series(1, 500) g")
+    plan = con.execute("EXPLAIN SELECT * FROM t WHERE (name, id) IN (('n1', 1), ('n2', 3), ('n4', 4))").fetchall()
+    assert "Index Cond: id IN" in str(plan)
+
+
 def test_literals_that_decide_the_result_are_not_shared(con):
     assert [con.execute(f"SELECT 1 AS '{name}'").description[0][0] for name in "ab"] == ["a", "b"]
     assert [str(con.execute(f"SELECT DISTINCT {x}").fetchone()[0]) for x in ("1.0", "1.00")] == ["1.0", "1.00"]
