@@ -29,7 +29,7 @@ help:
 	@echo "make test-integrations  test Dask, Arrow, pandas, polars and the status page; needs Chromium and promtool"
 	@echo "make conformance    run Django's, SQLAlchemy's and PostgreSQL's own test suites (docs/conformance.md)"
 	@echo "make soak           run the soak tests, then randomized tests with new seeds until Ctrl-C"
-	@echo "make bench          compare the embedded engine with sqlite3, and with DuckDB and PostgreSQL if installed"
+	@echo "make bench          compare with PostgreSQL, Galera and sqlite3, and rewrite docs/performance.md; SECTIONS selects some"
 	@echo "make bench-cluster  compare the commit rate of three nodes with other stores"
 	@echo "make clean          remove .venv, builds and caches"
 
@@ -121,8 +121,7 @@ soak: $(INSTALLED)
 
 bench: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[bench]' || echo "continuing without the drivers of other databases"
-	$(BIN)/python benchmarks/application.py --write
-	$(BIN)/python benchmarks/embedded.py --others
+	$(BIN)/python benchmarks/publish.py $(SECTIONS)
 
 bench-cluster: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[bench]'

@@ -1,6 +1,5 @@
 """Application workloads beside sqlite3 in memory, on an order-entry schema with constraints and indexes.
 
-    python benchmarks/application.py --write        writes benchmarks/APPLICATION.md
     python benchmarks/application.py --orders 20000 --only 'TPC-B|upsert' --profile
     python benchmarks/application.py --modes default,locks
 
@@ -11,25 +10,20 @@ The databases alternate in each round. The program fails if their answers or the
 import argparse
 import cProfile
 import gc
-import platform
 import pstats
 import sqlite3
 import time
 from collections.abc import Iterable, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
-from datetime import date
-from pathlib import Path
 from random import Random
 from statistics import median
 from typing import Any
 
 from application_work import AFTER_LOADING, SCHEMA, TABLES, WORKLOADS, Run, Scale, Workload, initial_rows
-from embedded import Report, processor, shown
+from report import duration, header, ratio, report
 
 import exdbsql
-
-RESULTS = Path(__file__).parent / "APPLICATION.md"
 
 
 @dataclass(frozen=True)
@@ -101,7 +95,7 @@ def open_side(name: str, scale: Scale, stack: ExitStack) -> Side:
 
 def cells(ours: float, theirs: float) -> str:
     """Format two times and their ratio."""
-    return f"{shown(ours)} | {shown(theirs)} | {theirs / ours:.2f}"
+    return f"{duration(theirs)} | {duration(ours)} | {ratio(theirs / ours)}"
 
 
 @dataclass(frozen=True)
@@ -115,7 +109,9 @@ class Result:
     def line(self) -> str:
         """Return the line of the first table."""
         ours, theirs = self.ours[DEFAULT], self.theirs
-        return f"| {self.workload.name} | {cells(median(ours[1:]), median(theirs[1:]))} | {cells(ours[0], theirs[0])} |"
+        return (
+            f"| {self.workload.name} | {cells(median(ours[1:]), median(theirs[1:]))} | {ratio(theirs[0] / ours[0])} |"
+        )
 
     def modes_line(self, modes: Iterable[str]) -> str:
         """Return the line of the second table."""
@@ -160,18 +156,9 @@ def check_rows(ours: dict[str, Side], theirs: Side) -> None:
 
 
 def modes_table(results: Iterable[Result], modes: Sequence[str]) -> list[str]:
-    """Return the section with a column for each mode."""
-    return [
-        "",
-        "## Short work in each mode",
-        "",
-        "Each figure is the ratio of the medians, as above. Each mode has its own database, and all alternate in each round.",
-        f"Where `db_segment_size` is set, it is {LIMIT_BYTES // 2**30} GiB.",
-        "",
-        f"| work | {' | '.join(MODES[name].title for name in modes)} |",
-        "|---" * (1 + len(modes)) + "|",
-        *(result.modes_line(modes) for result in results),
-    ]
+    """Return the table with a column for each mode."""
+    titles = (MODES[name].title for name in modes)
+    return [header("Ratio of short work, by mode", *titles), *(result.modes_line(modes) for result in results)]
 
 
 def mode_names(text: str) -> list[str]:
@@ -183,39 +170,25 @@ def mode_names(text: str) -> list[str]:
     return names
 
 
-def heading(orders: int, repeats: int, rounds: int) -> list[str]:
-    """Return the title, the method and the table header."""
-    return [
-        f"# Application workloads beside sqlite3, {orders:,} orders in memory",
-        "",
-        f"Written by `benchmarks/application.py` on {date.today().isoformat()}: Python {platform.python_version()},",
-        f"SQLite {sqlite3.sqlite_version}, {platform.system()} {platform.machine()}, {processor()}.",
-        "Times are processor time. A ratio above 1 means that exdbsql is faster. The first round includes compilation;",
-        f"the median is of the next {rounds} rounds. A round repeats short work {repeats:,} times.",
-        "",
-        "| work | median: exdbsql | sqlite3 | ratio | first round: exdbsql | sqlite3 | ratio |",
-        "|---|---|---|---|---|---|---|",
-    ]
-
-
-def measure(
-    chosen: list[Workload], orders: int, repeats: int, arguments: argparse.Namespace, stack: ExitStack
-) -> Report:
+def measure(chosen: list[Workload], orders: int, repeats: int, arguments: argparse.Namespace, stack: ExitStack) -> None:
     """Load the databases, measure the workloads and print the tables. `stack` closes the databases."""
     reference = stack.enter_context(closing(sqlite3.connect(":memory:", isolation_level=None)))
     reference.execute("PRAGMA foreign_keys = ON")
     ours = {DEFAULT: open_side(DEFAULT, Scale(orders, repeats), stack)}
     theirs = Side(reference, Scale(orders, repeats))
-    loading = [f"| bulk load of the orders | | | | {cells(ours[DEFAULT].load(), theirs.load())} |"]
+    loading = [f"| bulk load of the orders, run once | {cells(ours[DEFAULT].load(), theirs.load())} | |"]
     if AFTER_LOADING in chosen:
         loading.append(compare(AFTER_LOADING, ours, theirs, arguments.rounds).line())
 
-    report = Report()
-    report.add(*heading(orders, repeats, arguments.rounds))
+    report(
+        f"{orders:,} orders, beside SQLite {sqlite3.sqlite_version}. Medians of {arguments.rounds} interleaved rounds "
+        f"after the first. A round repeats short work {repeats:,} times.",
+        [header("Processor time", "sqlite3", "exdbsql", "Ratio", "Ratio in the first round")],
+    )
 
     def run(workload: Workload, sides: dict[str, Side], profiled: Sequence[str]) -> Result:
         result = compare(workload, sides, theirs, arguments.rounds)
-        report.add(result.line())
+        print(result.line(), flush=True)
         if arguments.profile:
             profile(workload, sides, theirs, profiled)
         return result
@@ -236,11 +209,10 @@ def measure(
     for workload in chosen:
         if not workload.is_repeated and workload is not AFTER_LOADING:
             run(workload, ours, [DEFAULT])
-    report.add(*loading)
+    print(*loading, sep="\n")
     check_rows(ours, theirs)
     if results:
-        report.add(*modes_table(results, arguments.modes))
-    return report
+        print(*modes_table(results, arguments.modes), sep="\n")
 
 
 def main() -> None:
@@ -257,7 +229,6 @@ def main() -> None:
         help=f"columns of the second table, separated by commas (default: {','.join(MODES)})",
     )
     parser.add_argument("--profile", action="store_true", help="print a profile of each workload")
-    parser.add_argument("--write", action="store_true", help=f"write benchmarks/{RESULTS.name}")
     arguments = parser.parse_args()
     orders, repeats = arguments.orders, arguments.repeats or arguments.orders // 200
     if orders < 200 or repeats < 1:
@@ -268,9 +239,7 @@ def main() -> None:
 
     exdbsql.init_runtime()
     with ExitStack() as stack:
-        report = measure(chosen, orders, repeats, arguments, stack)
-    if arguments.write:
-        RESULTS.write_text("\n".join(report.lines) + "\n", encoding="utf-8")
+        measure(chosen, orders, repeats, arguments, stack)
 
 
 if __name__ == "__main__":

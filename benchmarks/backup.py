@@ -1,4 +1,4 @@
-"""Measures backup, verification and restore while another thread commits, and writes BACKUP.md. It needs Linux.
+"""Measures backup, verification and restore while another thread commits. It needs Linux.
 
 Each case runs in a new process, so that its memory is its own.
 """
@@ -6,7 +6,6 @@ Each case runs in a new process, so that its memory is its own.
 import argparse
 import multiprocessing
 import os
-import platform
 import random
 import re
 import sys
@@ -40,10 +39,6 @@ UPDATE = "UPDATE t SET amount = amount + 1 WHERE id = ?"
 COMMITS = {"keyless": "INSERT INTO t VALUES (?)", "cluster": "INSERT INTO shared VALUES (?)"}
 BATCH = 50_000
 INTRODUCTION = """\
-# Backup
-
-`python benchmarks/backup.py {arguments}`: one run on {machine}.
-
 The database is embedded and {storage}. During the backup, a second thread commits to the same table with pauses of
 1 ms. The commit delay is the longest time between two of its commits. Extra memory is the growth of the peak resident
 size, relative to the size of the rows. Opening is the first `connect()` to the restored directory.
@@ -144,27 +139,19 @@ def in_new_process(work: Callable[..., list[str]], *arguments: Any) -> list[str]
 
 
 def main() -> None:
-    """Measure, and write the result after each case."""
+    """Print a row for each case."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rows", type=int, nargs="+", default=[1_000_000])
     parser.add_argument("--tables", nargs="+", choices=TABLES, default=list(TABLES))
     parser.add_argument("--durable", action="store_true")
-    parser.add_argument("--output", type=Path, default=Path(__file__).with_name("BACKUP.md"))
     options = parser.parse_args()
-    text = INTRODUCTION.format(
-        arguments=" ".join(sys.argv[1:]),
-        machine=f"{os.cpu_count()} {platform.machine()} cores with Python {platform.python_version()}",
-        storage="durable" if options.durable else "in memory",
-    )
+    print(INTRODUCTION.format(storage="durable" if options.durable else "in memory"), end="")
     for table in options.tables:
         for rows in options.rows:
             with tempfile.TemporaryDirectory() as folder:
                 cells = in_new_process(measure_backup, Path(folder), table, rows, options.durable)
                 cells += in_new_process(measure_restore, Path(folder), 2 if table == "cluster" else 0, rows)
-            line = f"| {table} | {rows:,} | {' | '.join(cells)} |"
-            print(line, flush=True)
-            text += line + "\n"
-            options.output.write_text(text, encoding="utf-8")
+            print(f"| {table} | {rows:,} | {' | '.join(cells)} |", flush=True)
 
 
 if __name__ == "__main__":

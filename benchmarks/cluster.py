@@ -1,8 +1,7 @@
 """Commits per second of a three-node cluster on loopback, in memory, beside what a user would take instead, in one run.
 
-    make bench-cluster                 the compiled build (docs/compiled.md); writes benchmarks/RESULTS-CLUSTER.md
-    python benchmarks/cluster.py --rounds 1 --no-write         pure Python
-    python benchmarks/cluster.py --tls --rounds 3              the cost of node TLS; writes benchmarks/RESULTS-TLS.md
+    make bench-cluster
+    python benchmarks/cluster.py --tls --rounds 3              the cost of TLS between the nodes
 
 Peers, where installed: PySyncObj (`pip install -e '.[bench]'`), Mnesia (erlang-mnesia), etcd (etcd-server), and Galera
 (mariadb-server, galera-4, and sysbench for its load: see `cluster_galera.py`).
@@ -22,45 +21,28 @@ keeps its data, and to the best of all.
 
 import argparse
 import json
-import os
-import platform
 import shutil
 import signal
-import socket
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
-from datetime import date
 from functools import partial
 from pathlib import Path
 from statistics import median_low
 from typing import Any, Protocol
 
 import cluster_galera
+from cluster_etcd import why_not
 from cluster_events import all_lines, order_line
-from cluster_servers import why_not
+from servers import free_ports
 
 HERE = Path(__file__).parent
-RESULTS = HERE / "RESULTS-CLUSTER.md"
-TLS_RESULTS = HERE / "RESULTS-TLS.md"
 NODES = 3
 UNSAFE = "pysyncobj-tuned"
 TASKS = "exdbsql-asyncio"
-PURE = "exdbsql-pure"
 TLS = "exdbsql-tls"
-COMPILED = HERE.parent / "build" / "compiled"
-
-
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.socket() for _ in range(count)]
-    for one in sockets:
-        one.bind(("127.0.0.1", 0))
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
 
 
 class Cluster(Protocol):
@@ -76,11 +58,9 @@ class Cluster(Protocol):
 class Processes:
     """Node processes that take orders on standard input: see cluster_node.py."""
 
-    def __init__(self, name: str, commands: Sequence[Sequence[str]], modules: Path | None = None) -> None:
-        """`modules`: the folder that the nodes take exdbsql from, instead of the installed one."""
+    def __init__(self, name: str, commands: Sequence[Sequence[str]]) -> None:
         self.name = name
         self._commands = commands
-        self._environment = None if modules is None else {**os.environ, "PYTHONPATH": str(modules)}
         self.nodes = [self._start(command) for command in commands]
         try:
             for node in self.nodes:
@@ -91,7 +71,7 @@ class Processes:
 
     def _start(self, command: Sequence[str]) -> "subprocess.Popen[str]":
         pipe, nothing = subprocess.PIPE, subprocess.DEVNULL
-        return subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=nothing, text=True, env=self._environment)
+        return subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=nothing, text=True)
 
     def restart(self, node: int) -> None:
         """Start a process that was killed again; returns when it is a member."""
@@ -133,7 +113,7 @@ class Processes:
         `ranged`: exdbsql changes the rows of a commit by one UPDATE of their range. The others have one way to do it.
         """
         busy = [(node, count) for node, count in enumerate(writers) if count]
-        asked = {"tasks": tasks, "ranged": ranged and self.name in ("exdbsql", PURE, TLS)}
+        asked = {"tasks": tasks, "ranged": ranged and self.name in ("exdbsql", TLS)}
         how = {name: True for name, wanted in asked.items() if wanted}
         for node, count in busy:
             self.begin(node, writers=count, seconds=seconds, rows=rows, **how)
@@ -141,7 +121,7 @@ class Processes:
 
     def pause(self, whether: bool) -> None:
         """Have exdbsql's nodes take no time from other systems, or go on. Those of peers would lose each other."""
-        if self.name in ("exdbsql", PURE, TLS):
+        if self.name in ("exdbsql", TLS):
             for node in self.nodes:
                 node.send_signal(signal.SIGSTOP if whether else signal.SIGCONT)
 
@@ -169,7 +149,7 @@ class AsTasks:
         """They are closed as the other."""
 
 
-def python_cluster(name: str, folder: str, nodes: int = NODES, modules: Path | None = None) -> Processes:
+def python_cluster(name: str, folder: str, nodes: int = NODES) -> Processes:
     ports = ",".join(map(str, free_ports(nodes)))
     return Processes(
         name,
@@ -177,14 +157,13 @@ def python_cluster(name: str, folder: str, nodes: int = NODES, modules: Path | N
             [sys.executable, str(HERE / "cluster_node.py"), name, str(node), ports, f"{folder}/{name}{node}"]
             for node in range(nodes)
         ],
-        modules,
     )
 
 
-def clients_of(port: int, modules: Path | None = None) -> Processes:
+def clients_of(port: int) -> Processes:
     """A process whose writers are clients of a node of exdbsql."""
     node = [sys.executable, str(HERE / "cluster_node.py"), "exdbsql-remote", "0", str(port), ""]
-    return Processes("exdbsql-remote", [node], modules)
+    return Processes("exdbsql-remote", [node])
 
 
 def mnesia_cluster(folder: str) -> Processes:
@@ -200,22 +179,17 @@ Start = Callable[[], Sequence[Cluster]]
 """Starts the nodes of one system; gives several clusters where their writers can be of several kinds."""
 
 
-def available(folder: str, modules: Path | None) -> list[list[Start]]:
+def available(folder: str) -> list[list[Start]]:
     """exdbsql, and the peers that are installed, in groups that run side by side; says which are not."""
 
     def own() -> Sequence[Cluster]:
-        nodes = python_cluster("exdbsql", tempfile.mkdtemp(dir=folder), modules=modules)
-        return nodes, AsTasks(nodes)
-
-    def pure() -> Sequence[Cluster]:
         nodes = python_cluster("exdbsql", tempfile.mkdtemp(dir=folder))
-        nodes.name = PURE
-        return (nodes,)
+        return nodes, AsTasks(nodes)
 
     def peer(name: str) -> Start:
         return lambda: (python_cluster(name, tempfile.mkdtemp(dir=folder)),)
 
-    systems = [own] if modules is None else [own, pure]
+    systems = [own]
     groups = [systems]
     try:
         import pysyncobj  # noqa: F401  only whether it is there
@@ -253,8 +227,7 @@ def cells_of(medians: Medians, peers: Sequence[str]) -> list[str]:
         " / ".join(f"{rate / max(others):.1f}" for rate, _, _ in own) if others else "-" for others in (safe, every)
     ]
     mine = [cell for rate, p50, p99 in own for cell in (f"{rate:,.0f}", f"{p50:,.0f} µs, {p99:,.0f} µs")]
-    pure = [f"{medians[PURE][0]:,.0f}"] if PURE in medians else []
-    return [*mine, *pure, *(f"{other:,.0f}" for other in every), *ratios]
+    return [*mine, *(f"{other:,.0f}" for other in every), *ratios]
 
 
 def summary(answers: Sequence[dict[str, Any]]) -> tuple[float, float, float]:
@@ -317,45 +290,35 @@ def measure_all(groups: Sequence[Sequence[Start]], rounds: int) -> list[Medians]
 
 
 def main() -> None:
-    """Measure, print, and write the table."""
+    """Measure and print the tables."""
     parser = argparse.ArgumentParser(description="exdbsql's cluster beside others")
     parser.add_argument("--seconds", type=float, default=3.0, help="of each measurement of exdbsql alone")
     parser.add_argument("--rounds", type=int, default=5, help="turns of each system at each step")
-    parser.add_argument("--no-write", action="store_true")
     parser.add_argument("--events-only", action="store_true", help="leave out the comparison")
-    parser.add_argument(
-        "--compiled", action="store_true", help=f"exdbsql from {COMPILED.relative_to(HERE.parent)}: make compiled"
-    )
     parser.add_argument("--tls", action="store_true", help="measure only the cost of TLS between the nodes")
     parser.add_argument("--rows", type=int, default=1_000_000, help="of the table that a node joins with")
     arguments = parser.parse_args()
-    modules = COMPILED if arguments.compiled else None
     memory = Path("/dev/shm")
     with tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None) as folder:
         if arguments.tls:
-            lines = tls_cost(folder, arguments.rounds, modules)
-        else:
-            lines = [] if arguments.events_only else comparison(folder, arguments.rounds, modules)
-            lines += events(folder, arguments.seconds, arguments.rows, modules)
-    if not arguments.no_write:
-        (TLS_RESULTS if arguments.tls else RESULTS).write_text("\n".join(lines) + "\n", encoding="utf-8")
+            tls_cost(folder, arguments.rounds)
+            return
+        if not arguments.events_only:
+            comparison(folder, arguments.rounds)
+        events(folder, arguments.seconds, arguments.rows)
 
 
-def tls_cost(folder: str, rounds: int, modules: Path | None) -> list[str]:
-    """The table of exdbsql with and without TLS between the nodes."""
+def tls_cost(folder: str, rounds: int) -> None:
+    """Print the table of exdbsql with and without TLS between the nodes."""
     from exdbsql.daemon.deployment import write_deployment
 
     def start(name: str) -> Sequence[Cluster]:
-        return (python_cluster(name, folder, modules=modules),)
+        return (python_cluster(name, folder),)
 
     write_deployment(Path(folder), ["127.0.0.1"], "bench", 5500, 5600)
     medians = measure_all([[partial(start, "exdbsql"), partial(start, TLS)]], rounds)
     lines = [
-        "# The cost of TLS between nodes",
-        "",
         f"Commits per second of three in-memory nodes on loopback. Each figure is the median of {rounds} turns of a second.",
-        f"Written by `python benchmarks/cluster.py {' '.join(sys.argv[1:])}` on {date.today().isoformat()}:",
-        f"Python {platform.python_version()}, {platform.system()} {platform.machine()}, {os.cpu_count()} processors.",
         "",
         "| Work | Without TLS | p50 | With TLS | p50 | Ratio |",
         "|---|---|---|---|---|---|",
@@ -364,45 +327,36 @@ def tls_cost(folder: str, rounds: int, modules: Path | None) -> list[str]:
         cells = " | ".join(f"{rate:,.0f} | {p50:,.0f} µs" for rate, p50, _ in (step["exdbsql"], step[TLS]))
         lines.append(f"| {name} | {cells} | {step[TLS][0] / step['exdbsql'][0]:.2f} |")
     print("\n".join(lines), flush=True)
-    return lines
 
 
-def comparison(folder: str, rounds: int, modules: Path | None) -> list[str]:
-    """The table of all systems."""
-    medians = measure_all(available(folder, modules), rounds)
+def comparison(folder: str, rounds: int) -> None:
+    """Print the table of all systems."""
+    medians = measure_all(available(folder), rounds)
     peers = [name for name in medians[0] if not name.startswith("exdbsql")]
-    build = "exdbsql is compiled ([docs/compiled.md](../docs/compiled.md)); in pure Python its threads did what `exdbsql-pure` tells. "
+    print(
+        f"Commits per second, medians of {rounds} turns of a second. The first ratio is to the best peer that keeps its "
+        "data, and the second to the best of all. Each is given for writers that are threads / asyncio tasks.\n"
+    )
     lines = [
-        "# exdbsql's cluster beside others: commits per second, three nodes on loopback, in memory",
-        "",
-        f"Written by `make bench-cluster` on {date.today().isoformat()}: Python {platform.python_version()}, "
-        + f"{platform.system()} {platform.machine()}, {os.cpu_count()} processors. {build if modules else 'exdbsql is pure Python. '}The first ratio is to the best peer "
-        + f"that keeps its data, the second to the best of all; each of writers that are threads / tasks of one event loop. Each figure is the median of {rounds} turns of a second.",
-        "",
-        "| work | exdbsql, threads | p50, p99 | exdbsql, asyncio | p50, p99 | "
-        + " | ".join([PURE, *peers] if modules else peers)
-        + " | ratio | ratio to all |",
-        "|---|---|---|---|---|" + "---|" * (len(peers) + 2 + (modules is not None)),
+        f"| work | exdbsql, threads | p50, p99 | exdbsql, asyncio | p50, p99 | {' | '.join([*peers, 'ratio'])} | ratio to all |",
+        "|---|---|---|---|---|" + "---|" * (len(peers) + 2),
     ]
     lines += [
         f"| {name} | " + " | ".join(cells_of(of_step, peers)) + " |"
         for (name, _, _), of_step in zip(STEPS, medians, strict=True)
     ]
-    print("\n".join(lines[4:]), flush=True)
-    return lines
+    print("\n".join(lines), flush=True)
 
 
-def events(folder: str, seconds: float, rows: int, modules: Path | None) -> list[str]:
-    """What is measured of exdbsql alone."""
+def events(folder: str, seconds: float, rows: int) -> None:
+    """Print what is measured of exdbsql alone."""
 
     def make(nodes: int = NODES, name: str = "exdbsql") -> Processes:
-        return python_cluster(name, tempfile.mkdtemp(dir=folder), nodes, modules)
+        return python_cluster(name, tempfile.mkdtemp(dir=folder), nodes)
 
-    lines = ["", "exdbsql alone:", "", "| what happens | what was measured |", "|---|---|"]
-    for line in all_lines(make, partial(clients_of, modules=modules), seconds, rows):
-        lines.append(line)
+    print("\nexdbsql alone:\n\n| what happens | what was measured |\n|---|---|")
+    for line in all_lines(make, clients_of, seconds, rows):
         print(line, flush=True)
-    return lines
 
 
 if __name__ == "__main__":

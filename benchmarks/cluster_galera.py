@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster_servers import PATIENCE_S, child, free_port, until
+from servers import PATIENCE_S, child, free_ports, until
 
 PROVIDERS = [
     Path(folder, "galera/libgalera_smm.so") for folder in ("/usr/lib", "/usr/lib64", "/usr/lib/x86_64-linux-gnu")
@@ -113,7 +113,7 @@ class Galera:
         program = _program("mariadbd")
         assert program is not None
         peers = ",".join(f"127.0.0.1:{port}" for port in ports)
-        own = f"gmcast.listen_addr=tcp://127.0.0.1:{ports[self.node]};ist.recv_addr=127.0.0.1:{free_port()}"
+        own = f"gmcast.listen_addr=tcp://127.0.0.1:{ports[self.node]};ist.recv_addr=127.0.0.1:{free_ports(1)[0]}"
         return [
             *(program, "--no-defaults", *_as_root(), *SERVER),
             *(

@@ -17,8 +17,8 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any, ClassVar, Protocol
 
+from cluster_etcd import Etcd
 from cluster_galera import Galera
-from cluster_servers import Etcd
 
 Commit = Callable[[], None]
 AsyncCommit = Callable[[], Awaitable[None]]

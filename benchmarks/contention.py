@@ -1,6 +1,6 @@
 """Measures progress under contention: eight network clients on one server process, then on three.
 
-python benchmarks/contention.py [--seconds 3] [--rows 300000] [--output FILE]
+python benchmarks/contention.py [--seconds 3] [--rows 300000]
 """
 
 import argparse
@@ -117,11 +117,8 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=3.0)
     parser.add_argument("--rows", type=int, default=300_000)
-    parser.add_argument("--output", type=Path)
     options = parser.parse_args()
-    method = f"`python benchmarks/contention.py`: one run of {options.seconds:g} s with network clients on loopback."
-    lines = [f"# Contention\n\n{method}\n\n| Nodes | Workload | Result |\n|---|---|---|"]
-    print(lines[0])
+    print(f"One run of {options.seconds:g} s.\n\n| Nodes | Workload | Result |\n|---|---|---|")
     for nodes in (1, 3):
         with tempfile.TemporaryDirectory() as folder:
             port = free_ports(2 * nodes).start
@@ -133,12 +130,9 @@ def main() -> None:
                 for node in range(nodes):
                     cluster.wait_ready(node)
                 for name, result in measure(cluster, nodes, options.seconds, options.rows):
-                    lines.append(f"| {nodes} | {name} | {result} |")
-                    print(lines[-1], flush=True)
+                    print(f"| {nodes} | {name} | {result} |", flush=True)
             finally:
                 cluster.stop()
-    if options.output is not None:
-        options.output.write_text("\n".join(lines) + "\n", encoding="utf-8")
 
 
 if __name__ == "__main__":

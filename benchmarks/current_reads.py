@@ -14,8 +14,8 @@ from tempfile import TemporaryDirectory
 from unittest.mock import patch
 
 import psycopg
-from network_report import report
-from network_servers import exdbsql_nodes
+from report import report
+from servers import exdbsql_nodes
 
 MODES = ("local", "current", "linearizable")
 ROWS = 10_000
@@ -42,8 +42,7 @@ LEASES_END_S = 1.4
 
 @contextmanager
 def cluster(disk: bool) -> Iterator[list[str]]:
-    with exdbsql_nodes(3, disk) as nodes:
-        urls = [node.args[0].replace("exdb://", "postgresql://exdb@") + "/bench" for node in nodes]
+    with exdbsql_nodes(3, disk) as urls:
         with psycopg.connect(urls[0], autocommit=True) as connection:
             connection.execute("CREATE TABLE item (id integer PRIMARY KEY, name text, stock integer)")
             connection.execute(f"INSERT INTO item SELECT n, 'item ' || n, 0 FROM generate_series(1, {ROWS}) n")
@@ -125,15 +124,15 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5, help="runs of one second for each load and mode")
     parser.add_argument("--disk", action="store_true", help="use durable nodes")
     parser.add_argument("--against", type=Path, help="take the local rates from another checkout")
-    parser.add_argument("--output", type=Path, help="Markdown file for the results")
     options = parser.parse_args()
     with ExitStack() as stack:
         baseline = urls = stack.enter_context(cluster(options.disk))
         if options.against is not None:
             with patch.dict(os.environ, PYTHONPATH=str(options.against.resolve()), PYTHONSAFEPATH="1"):
                 baseline = stack.enter_context(cluster(options.disk))
-        method = f"`python benchmarks/current_reads.py`: medians of {options.rounds} interleaved runs of 1 s."
-        report("Current reads", method, (rates(baseline, urls, options.rounds), pause(urls)), options.output)
+        report(
+            f"Medians of {options.rounds} interleaved runs of 1 s.", rates(baseline, urls, options.rounds), pause(urls)
+        )
 
 
 if __name__ == "__main__":

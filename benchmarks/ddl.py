@@ -4,16 +4,12 @@ import argparse
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
-from pathlib import Path
 from statistics import median
 from typing import Any
 
 import psycopg
-from cluster_servers import free_port
-from network_report import report
-from network_servers import exdbsql_nodes
-from pgbench import exdbsql_url
-from postgres_server import PostgresServer
+from report import report
+from servers import exdbsql_nodes, postgresql
 
 
 def existing_table(number: int) -> Iterator[str]:
@@ -54,12 +50,11 @@ def milliseconds(con: Any, name: str, in_transaction: bool) -> float:
 def compare(sizes: list[int], rounds: int, disk: bool) -> Iterator[str]:
     storage = "Commits are flushed to disk." if disk else "exdbsql is in memory, and PostgreSQL does not flush."
     yield f"\nMedian milliseconds for CREATE TABLE, CREATE INDEX and ADD COLUMN, and the ratio to PostgreSQL. {storage}\n"
-    yield "| Tables | Commits | PostgreSQL | exdbsql | Three nodes, first | Three nodes, second |\n|--:|---|--:|--:|--:|--:|"
+    yield "| Tables | Commits | PostgreSQL | exdbsql | Three nodes, leader | Three nodes, follower |\n|--:|---|--:|--:|--:|--:|"
     with ExitStack() as stack:
-        postgres = PostgresServer(free_port(), ["fsync=on", "synchronous_commit=on"] if disk else [])
-        stack.callback(postgres.stop)
-        urls = [postgres.address, stack.enter_context(exdbsql_url(1, disk))]
-        urls += [node_url(node) for node in stack.enter_context(exdbsql_nodes(3, disk))[:2]]
+        servers = postgresql(disk), exdbsql_nodes(1, disk), exdbsql_nodes(3, disk)
+        reference, single, cluster = map(stack.enter_context, servers)
+        urls = [*reference, *single, cluster[-1], cluster[0]]
         connections = [stack.enter_context(psycopg.connect(url, autocommit=True)) for url in urls]
         for before, size in zip([0, *sizes], sizes, strict=False):
             for con in connections[:3]:
@@ -74,19 +69,14 @@ def compare(sizes: list[int], rounds: int, disk: bool) -> Iterator[str]:
                 yield f"| {size:,} | {'one' if in_transaction else 'three'} | {theirs:.1f} | {cells} |"
 
 
-def node_url(node: Any) -> str:
-    return str(node.args[0].replace("exdb://", "postgresql://exdb@") + "/bench")
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--tables", type=int, nargs="+", default=[50, 600, 5000], help="numbers of existing tables")
     parser.add_argument("--rounds", type=int, default=40, help="migrations for each figure")
     parser.add_argument("--memory", action="store_true", help="flush no commits to disk")
-    parser.add_argument("--output", type=Path, help="Markdown file for the results")
     options = parser.parse_args()
     table = compare(sorted(options.tables), options.rounds, not options.memory)
-    report("DDL", f"`python benchmarks/ddl.py{' --memory' * options.memory}`", [table], options.output)
+    report(f"Medians of {options.rounds} interleaved runs.", table)
 
 
 if __name__ == "__main__":

@@ -9,10 +9,10 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import nullcontext
-from importlib import import_module
 from typing import Any
 
-from network_servers import exdbsql_nodes
+import psycopg
+from servers import exdbsql_nodes
 
 PAUSE_S = 0.01
 AFTERWARDS_S = 1.0
@@ -47,8 +47,7 @@ CASES = {
 
 
 def connect(url: str) -> Any:
-    """Connect with PostgreSQL's protocol."""
-    return import_module("psycopg").connect(url.replace("exdb://", "postgresql://exdb@") + "/bench", autocommit=True)
+    return psycopg.connect(url, autocommit=True)
 
 
 def load(con: Any, rows: int) -> None:
@@ -98,8 +97,8 @@ def main() -> None:
     parser.add_argument("--rows", type=int, default=1_000_000)
     parser.add_argument("--only", nargs="+", default=[""], help="run the cases whose names contain one of these words")
     options = parser.parse_args()
-    with exdbsql_nodes(options.nodes, options.disk, connect=connect) as nodes:
-        admin, writers = nodes[-1](), [node() for node in nodes]
+    with exdbsql_nodes(options.nodes, options.disk) as urls:
+        admin, writers = connect(urls[0]), [connect(url) for url in urls]
         load(admin, options.rows)
         print("| DDL | Duration, s | Longest commit by node, ms |\n|---|---|---|")
         for name, (statement, undo) in CASES.items():

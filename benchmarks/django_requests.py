@@ -16,16 +16,22 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from itertools import cycle
 from random import Random
-from statistics import geometric_mean, median
+from statistics import median
 from typing import Any
 
-import django
-from django.conf import settings
-from django.core.management import call_command
-from django.db import connections
-from django.db.backends.postgresql.base import DatabaseWrapper
+import psycopg
 from psycopg.conninfo import conninfo_to_dict
-from servers import exdbsql_nodes, postgresql
+from report import cluster_name, comparison, report, skip
+from servers import exdbsql_nodes, postgresql, version_of
+
+try:
+    import django
+    from django.conf import settings
+    from django.core.management import call_command
+    from django.db import connections
+    from django.db.backends.postgresql.base import DatabaseWrapper
+except ModuleNotFoundError:
+    skip("Django is not installed: pip install -e '.[bench]'")
 
 REQUESTS_PER_ROUND = 9
 
@@ -108,23 +114,32 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--nodes", type=int, nargs="+", default=[1, 3], help="sizes of the clusters to start")
     parser.add_argument("--dsn", action="append", help="use this server and start none; separate nodes by commas")
-    parser.add_argument("--rounds", type=int, default=6)
+    parser.add_argument("--rounds", type=int, default=8)
     parser.add_argument("--only", nargs="+", default=[], metavar="WORD", help="requests whose name has such a word")
     options = parser.parse_args()
+    if options.rounds < 2:
+        parser.error("--rounds must be at least 2")
     with ExitStack() as stack:
         if options.dsn:
             servers = [dsn.split(",") for dsn in options.dsn]
+            names = [f"Server {number + 1}" for number in range(len(servers))]
         else:
             servers = [stack.enter_context(one) for one in (postgresql(), *map(exdbsql_nodes, options.nodes))]
+            names = ["PostgreSQL", *map(cluster_name, options.nodes)]
+        method = (
+            f"Django {django.__version__} with psycopg {psycopg.__version__}, beside {version_of(servers[0][0])}. "
+            f"{options.rounds} interleaved rounds of {REQUESTS_PER_ROUND} requests of each kind."
+        )
         times = measure(servers, options.rounds, options.only)
-    print(f"{'ms (ratio): first round, later rounds':36}")
-    ratios = []
-    for name, series in times.items():
-        pairs = [(one[0], median(one[1:])) for one in series]
-        ratios.append([pairs[0][i] / pair[i] for pair in pairs for i in (0, 1)])
-        cells = [f"{ms:7.2f} ({ratio:.2f})" for ms, ratio in zip(sum(pairs, ()), ratios[-1], strict=True)]
-        print(f"{name:36}", *cells)
-    print(f"{'Geometric mean':36}", *(f"{geometric_mean(column):13.2f} " for column in zip(*ratios, strict=True)))
+    if not times:
+        parser.error("--only matches no request")
+    later = {name: [median(rounds[1:]) for rounds in series] for name, series in times.items()}
+    first = {name: [rounds[0] for rounds in series] for name, series in times.items()}
+    report(
+        method,
+        comparison("Median of the later rounds, ms per request", names, later, is_rate=False),
+        comparison("First round, ms per request", names, first, is_rate=False),
+    )
 
 
 if __name__ == "__main__":

@@ -1,14 +1,15 @@
 """Measures SCATTER and GATHER between three node processes, beside SQLite's session extension.
 
-    python benchmarks/exchange.py [--rows N] [--write] [case ...]
+    python benchmarks/exchange.py [--rows N] [case ...]
 
-Writers on every node commit to a replicated table and to the exchanged table, and report their longest commit.
+Rows go to one node. Large exchanges run once; the figures for 100 rows are medians of 11. Each node commits every 20 ms,
+in turn to a replicated table and to the exchanged table. The last column is the longest of these commits, until the end
+of any checkpoint that follows. A filled table gets 50% updates of both indexed columns, 25% deletes and 25% inserts.
+SQLite makes and applies a changeset in one process, without a network or other writers.
 """
 
 import argparse
 import multiprocessing
-import os
-import platform
 import socket
 import statistics
 import tempfile
@@ -17,7 +18,6 @@ import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ProcessPoolExecutor, ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
-from datetime import date
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -33,7 +33,6 @@ BATCH = 20_000
 PAUSE_S = 0.02
 """Between two commits of a writer."""
 SCATTER = "SCATTER reading TO 1"
-RESULTS = Path(__file__).with_name("RESULTS-EXCHANGE.md")
 
 
 class Node:
@@ -227,29 +226,13 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Measure SCATTER and GATHER.")
     parser.add_argument("cases", nargs="*", help=f"any of {', '.join(CASES)}; tenfold needs 12 GB of memory")
     parser.add_argument("--rows", type=int, default=1_000_000)
-    parser.add_argument("--write", action="store_true", help=f"write {RESULTS.name}")
     options = parser.parse_args()
     if unknown := set(options.cases) - CASES.keys():
         parser.error(f"unknown case {min(unknown)}")
-    lines = [
-        "# SCATTER and GATHER\n",
-        f"Written by `python benchmarks/exchange.py --write` on {date.today()}: Python {platform.python_version()}, "
-        + f"SQLite {apsw.sqlite_lib_version()}.",
-        f"Three node processes share {os.cpu_count()} {platform.machine()} cores. "
-        + f"The load average at the start was {os.getloadavg()[0]:.1f}.\n",
-        "- Rows go to one node. Large exchanges run once; the figures for 100 rows are medians of 11.",
-        "- Each node commits every 20 ms, in turn to a replicated table and to the exchanged table. The last column is",
-        "  the longest of these commits, until the end of any checkpoint that follows.",
-        "- A filled table gets 50% updates of both indexed columns, 25% deletes and 25% inserts.",
-        "- SQLite makes and applies a changeset in one process, without a network or other writers.\n",
-        "| Case | Rows | Time | Rows/s | Longest other commit |\n|---|---|---|---|---|",
-    ]
+    print("| Case | Rows | Time | Rows/s | Longest other commit |\n|---|---|---|---|---|")
     for case in options.cases or CASES:
         for result in CASES[case](options.rows):
             print(result, flush=True)
-            lines.append(result)
-    if options.write:
-        RESULTS.write_text("\n".join(lines) + "\n", encoding="utf-8")
 
 
 if __name__ == "__main__":

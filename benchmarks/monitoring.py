@@ -1,32 +1,26 @@
 """The cost of the statistics and the slow-statement log on the short workloads of application.py.
 
-    python benchmarks/monitoring.py --write
-
 The statistics cannot be turned off. The baseline therefore recompiles the session's methods without the statements
-that record them. Both forms run in alternating rounds on one database. This needs the uncompiled build.
+that record them. Both forms run in alternating rounds on one database.
 """
 
 import argparse
 import ast
 import inspect
-import platform
 import re
 import textwrap
 from collections.abc import Iterator
-from datetime import date
-from pathlib import Path
 from statistics import median
 from types import CodeType, FunctionType
 
 from application import Side
 from application_work import WORKLOADS, Scale
-from embedded import Report, processor, shown
+from report import duration, header, report
 
 import exdbsql
 from exdbsql.session.session import Session
 from exdbsql.session.transaction_block import TransactionBlock
 
-RESULTS = Path(__file__).parent / "MONITORING.md"
 RECORDING = re.compile(r"\b(timer|usage|started|counters)\b")
 
 
@@ -67,21 +61,15 @@ def main() -> None:
     """Measure and print the table."""
     parser = argparse.ArgumentParser(description="the cost of the statistics")
     parser.add_argument("--rounds", type=int, default=100)
-    parser.add_argument("--write", action="store_true", help=f"write benchmarks/{RESULTS.name}")
     arguments = parser.parse_args()
     connection = exdbsql.connect()
     connection.autocommit = True
     connection.execute("SET log_min_duration_statement = '10s'")
-    side, forms, report = Side(connection, Scale(100_000, 100)), list(both_forms()), Report()
+    side, forms = Side(connection, Scale(100_000, 100)), list(both_forms())
     side.load()
-    report.add(
-        "# The cost of statistics in an embedded database",
-        "",
-        f"Written by `benchmarks/monitoring.py` on {date.today()}: Python {platform.python_version()}, {processor()}.",
+    report(
         f"Times are medians of processor time. The overhead is the median ratio of {arguments.rounds} pairs of rounds.",
-        "",
-        "| work | without | with | overhead |",
-        "|---|---|---|---|",
+        [header("Work", "Without", "With", "Overhead")],
     )
     for workload in (workload for workload in WORKLOADS if workload.is_repeated):
         times: tuple[list[float], list[float]] = [], []
@@ -91,9 +79,7 @@ def main() -> None:
                     method.__code__ = codes[form]
                 times[form].append(side.run(workload)[0])
         overhead = median(after / before for before, after in zip(*times, strict=True)) - 1
-        report.add(f"| {workload.name} | {shown(median(times[0]))} | {shown(median(times[1]))} | {overhead:.1%} |")
-    if arguments.write:
-        RESULTS.write_text("\n".join(report.lines) + "\n", encoding="utf-8")
+        print(f"| {workload.name} | {duration(median(times[0]))} | {duration(median(times[1]))} | {overhead:.1%} |")
 
 
 if __name__ == "__main__":

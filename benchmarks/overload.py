@@ -13,7 +13,7 @@ from statistics import median
 from typing import Any
 
 import psycopg
-from network_servers import exdbsql_nodes
+from servers import exdbsql_nodes, native_url
 
 import exdbsql
 
@@ -32,11 +32,10 @@ ERRORS = (psycopg.Error, exdbsql.Error)
 
 def connect(url: str, is_native: bool) -> Any:
     if is_native:
-        connection = exdbsql.connect(url)
+        connection = exdbsql.connect(native_url(url))
         connection.autocommit = True
         return connection
-    address = url.replace("exdb://", "postgresql://").replace("/?", "/bench?sslmode=require&")
-    return psycopg.connect(address, user="exdb", dbname="bench", autocommit=True)
+    return psycopg.connect(url, autocommit=True)
 
 
 def repeat(connection: Any, sql: str, done: threading.Event) -> None:
@@ -93,8 +92,7 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--tls", action="store_true", help="use TLS and SCRAM")
     options = parser.parse_args()
-    with exdbsql_nodes(options.nodes, False, options.tls) as nodes:
-        url = nodes[0].args[0]
+    with exdbsql_nodes(options.nodes, False, options.tls) as (url, *_):
         owner = connect(url, False)
         for table, rows in (("small", 2000), ("large", options.rows)):
             owner.execute(f"CREATE TABLE {table} (id integer PRIMARY KEY, v integer, s text)")

@@ -1,109 +1,85 @@
-"""Runs pgbench against exdbsql and PostgreSQL, and compares exdbsql's two client protocols."""
+"""pgbench's built-in scripts on one node and on three, beside PostgreSQL.
+
+The servers take turns in each round. The clients of a cluster are spread over its nodes, with one pgbench process for
+each node. A single client uses a follower. The run fails if a transaction fails or the balances do not add up.
+"""
 
 import argparse
 import re
-import subprocess
-import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
+import shutil
+from collections.abc import Sequence
+from contextlib import ExitStack
+from itertools import product
 from statistics import median
-from typing import Any
 
 import psycopg
-from cluster_servers import free_port
-from network_report import report
-from network_servers import exdbsql_nodes
-from postgres_server import PostgresServer
+from postgres_server import find_binaries
+from report import cluster_name, comparison, report, skip
+from servers import exdbsql_nodes, postgresql, run_together, version_of
 
-import exdbsql
-
-RUNS = [(script, clients) for script in ("select-only", "tpcb-like") for clients in (1, 16)]
-STATEMENTS = {
-    "Read by key": "SELECT * FROM item WHERE id = $1",
-    "Update by key": "UPDATE item SET stock = stock + 1 WHERE id = $1",
-    "Read 1,000 rows": "SELECT * FROM item WHERE stock >= -$1",
-}
+SCRIPTS = {"Select-only": "select-only", "TPC-B": "tpcb-like"}
+BALANCES = """SELECT (SELECT sum(abalance) FROM pgbench_accounts), (SELECT sum(tbalance) FROM pgbench_tellers),
+    (SELECT sum(bbalance) FROM pgbench_branches), (SELECT coalesce(sum(delta), 0) FROM pgbench_history)"""
 
 
-@contextmanager
-def exdbsql_url(count: int, disk: bool) -> Iterator[str]:
-    with exdbsql_nodes(count, disk) as nodes:
-        yield nodes[0].args[0].replace("exdb://", "postgresql://exdb@") + "/bench"
+def rate(command: Sequence[object], urls: Sequence[str], clients: int) -> float:
+    """Return the transactions per second of all clients."""
+    shares = [len(range(node, clients, len(urls))) for node in range(len(urls))]
+    outputs = run_together([*command, "-c", share, url] for url, share in zip(urls, shares, strict=True) if share)
+    text = "".join(outputs)
+    if re.search(r"failed transactions: [1-9]", text):
+        raise SystemExit(text)
+    return sum(map(float, re.findall(r"^tps = ([\d.]+)", text, re.MULTILINE)))
 
 
-@contextmanager
-def postgres_url(standby: bool) -> Iterator[str]:
-    settings = ["fsync=on", "synchronous_commit=on", "full_page_writes=on"]
-    with ExitStack() as stack:
-        primary = PostgresServer(free_port(), [*settings, f"synchronous_standby_names={'*' if standby else ''}"])
-        stack.callback(primary.stop)
-        if standby:
-            stack.callback(PostgresServer(free_port(), settings, primary).stop)
-        yield primary.address
+def check_balances(url: str) -> None:
+    with psycopg.connect(url) as connection:
+        (sums,) = connection.execute(BALANCES)
+    if len(set(sums)) != 1:
+        raise SystemExit(f"the balances on {url} differ: {sums}")
 
 
-def pgbench(*arguments: object) -> str:
-    done = subprocess.run(["pgbench", *map(str, arguments)], capture_output=True, text=True, check=False)
-    if done.returncode or re.search(r"failed transactions: [1-9]", done.stdout):
-        raise SystemExit(done.stdout + done.stderr)
-    return done.stdout
-
-
-def compare_servers(seconds: int, scale: int) -> Iterator[str]:
-    yield f"\n## pgbench\n\nTransactions per second at scale {scale}, with simple queries. Commits are flushed to disk.\n"
-    yield "| Server, by script and clients | " + " | ".join(f"{script}, {clients}" for script, clients in RUNS) + " |"
-    yield "|---|" + "--:|" * len(RUNS)
-    for name, server in {
-        "exdbsql": exdbsql_url(1, disk=True),
-        "PostgreSQL": postgres_url(standby=False),
-        "exdbsql, three nodes": exdbsql_url(3, disk=True),
-        "PostgreSQL, synchronous standby": postgres_url(standby=True),
-    }.items():
-        with server as url:
-            pgbench("-i", "-s", scale, url)
-            outputs = [pgbench("-n", "-b", script, "-c", clients, "-T", seconds, url) for script, clients in RUNS]
-        rates = [float(re.findall(r"tps = ([\d.]+)", output)[0]) for output in outputs]
-        yield f"| {name} | " + " | ".join(f"{rate:,.0f}" for rate in rates) + " |"
-
-
-def rate(cursor: Any, sql: str, seconds: float) -> float:
-    start, count, is_query = time.perf_counter(), 0, sql.startswith("SELECT")
-    while (elapsed := time.perf_counter() - start) < seconds:
-        cursor.execute(sql, (count % 1000,))
-        if is_query:
-            cursor.fetchall()
-        count += 1
-    return count / elapsed
-
-
-def compare_protocols(seconds: int) -> Iterator[str]:
-    yield "\n## Protocols\n\nStatements per second of one client on one node in memory, with each protocol's defaults.\n"
-    yield "| Statement | Native driver | psycopg | Ratio |\n|---|--:|--:|--:|"
-    with (
-        exdbsql_url(1, disk=False) as url,
-        exdbsql.connect(url.replace("postgresql:", "exdb:")) as native,
-        psycopg.connect(url, autocommit=True, cursor_factory=psycopg.RawCursor) as standard,
-    ):
-        native.autocommit = True
-        native.execute("CREATE TABLE item (id integer PRIMARY KEY, name text, price numeric(8,2), stock integer)")
-        native.execute("INSERT INTO item SELECT n, 'item ' || n, n / 7.0, n FROM generate_series(0, 999) n")
-        for name, sql in STATEMENTS.items():
-            rounds = [[rate(one.cursor(), sql, seconds / 10) for one in (native, standard)] for _ in range(5)]
-            first, second = map(median, zip(*rounds, strict=True))
-            yield f"| {name} | {first:,.0f} | {second:,.0f} | {second / first:.2f} |"
+def measure(servers: Sequence[Sequence[str]], options: argparse.Namespace) -> dict[str, list[float]]:
+    """Return the median rate of each server, by workload."""
+    # Debian's pgbench on the PATH is a Perl script, whose start would take time from the other processes.
+    program = (
+        shutil.which("pgbench", path=find_binaries()) or shutil.which("pgbench") or skip("pgbench is not installed")
+    )
+    for urls in servers:
+        run_together([[program, "-i", "-s", options.scale, urls[-1]]])
+        for url in urls:
+            check_balances(url)
+    rates = {}
+    scripts, modes = (["TPC-B"], ["prepared"]) if options.flush else (SCRIPTS, ["simple", "prepared"])
+    for script, mode, clients in product(scripts, modes, options.clients):
+        command = [program, "-n", "-b", SCRIPTS[script], "-M", mode, "-T", options.seconds]
+        rounds = [[rate(command, urls, clients) for urls in servers] for _ in range(options.rounds)]
+        rates[f"{script}, {mode}, {clients} client{'s' * (clients > 1)}"] = list(map(median, zip(*rounds, strict=True)))
+    for urls in servers:
+        for url in urls:
+            check_balances(url)
+    return rates
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--seconds", type=int, default=4, help="length of one run")
+    parser.add_argument("--flush", action="store_true", help="flush commits to disk, and run only prepared TPC-B")
+    parser.add_argument("--nodes", type=int, nargs="+", default=[1, 3], help="sizes of the clusters")
+    parser.add_argument("--clients", type=int, nargs="+", default=[1, 8])
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--seconds", type=int, default=1, help="length of one run")
     parser.add_argument("--scale", type=int, default=1, help="pgbench's scale factor")
-    parser.add_argument("--output", type=Path, help="Markdown file for the results")
     options = parser.parse_args()
-    tables = compare_protocols(options.seconds), compare_servers(options.seconds, options.scale)
-    report(
-        "PostgreSQL clients", f"`python benchmarks/pgbench.py`: runs of {options.seconds} s.", tables, options.output
-    )
+    with ExitStack() as stack:
+        servers = [stack.enter_context(postgresql(options.flush))]
+        servers += [stack.enter_context(exdbsql_nodes(count, options.flush)) for count in options.nodes]
+        method = (
+            f"pgbench at scale {options.scale}, beside {version_of(servers[0][0])}. "
+            f"Medians of {options.rounds} interleaved rounds of {options.seconds} s."
+        )
+        rates = measure(servers, options)
+    names = ["PostgreSQL", *map(cluster_name, options.nodes)]
+    report(method, comparison("Transactions per second", names, rates, is_rate=True))
 
 
 if __name__ == "__main__":

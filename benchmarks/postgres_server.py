@@ -22,14 +22,9 @@ class ServerNotFound(Exception):
 
 
 class PostgresServer:
-    """Starts a server; `address` is what a driver connects to. With a `port`, that is TCP on loopback.
+    """Starts a server; `address` is what a driver connects to. With a `port`, that is TCP on loopback."""
 
-    With a `primary`, the server is a streaming standby.
-    """
-
-    def __init__(
-        self, port: int | None = None, settings: Sequence[str] = (), primary: "PostgresServer | None" = None
-    ) -> None:
+    def __init__(self, port: int | None = None, settings: Sequence[str] = ()) -> None:
         binaries = find_binaries()
         self._as = unprivileged_user()
         self._folder = Path(tempfile.mkdtemp(prefix="pgbench", dir="/tmp"))
@@ -38,12 +33,8 @@ class PostgresServer:
         data = self._folder / "data"
         where = f"host={self._folder}" if port is None else f"host=127.0.0.1 port={port}"
         self.address = f"{where} dbname=postgres user=bench"
-        if primary is None:
-            program, arguments = "initdb", ["-A", "trust", "-U", "bench", "-E", "UTF8", "--locale=C"]
-        else:
-            program, arguments = "pg_basebackup", ["-d", primary.address, "--write-recovery-conf", "--checkpoint=fast"]
         made = subprocess.run(
-            [binaries / program, "-D", data, "--no-sync", *arguments],
+            [binaries / "initdb", "-D", data, "--no-sync", "-A", "trust", "-U", "bench", "-E", "UTF8", "--locale=C"],
             capture_output=True,
             text=True,
             check=False,
@@ -52,7 +43,7 @@ class PostgresServer:
         )
         if made.returncode:
             shutil.rmtree(self._folder, ignore_errors=True)
-            raise ServerNotFound(f"{program} says {made.stderr.strip() or made.returncode}")
+            raise ServerNotFound(f"initdb says {made.stderr.strip() or made.returncode}")
         options = [part for setting in (*_SETTINGS, *settings) for part in ("-c", setting)]
         if port is not None:
             options += ["-h", "127.0.0.1", "-p", str(port)]

@@ -1,15 +1,13 @@
 """Measures PL/pgSQL beside PostgreSQL: computing loops, a loop of single-row statements, and an audit trigger."""
 
 import argparse
-from collections.abc import Iterator
 from contextlib import ExitStack
-from pathlib import Path
 from statistics import median
 from time import perf_counter
 
 import psycopg
-from network_report import report
-from pgbench import exdbsql_url, postgres_url
+from report import cluster_name, comparison, report
+from servers import exdbsql_nodes, postgresql, version_of
 
 SCHEMA = """
 CREATE TABLE account (id integer PRIMARY KEY, balance integer NOT NULL);
@@ -88,33 +86,37 @@ def timed(connection: psycopg.Connection, sql: str, filled: str | None) -> tuple
     return took_ms, outcome
 
 
-def compare(nodes: int, rounds: int) -> Iterator[str]:
-    other = "PostgreSQL with a synchronous standby" if nodes > 1 else "PostgreSQL"
-    yield f"\n| {nodes} durable node{'s' * (nodes > 1)} | {other}, ms | exdbsql, ms | Speed ratio |\n|---|--:|--:|--:|"
+def measure(urls: list[str], rounds: int) -> dict[str, list[float]]:
+    """Return the median milliseconds of each server, by load."""
+    times = {}
     with ExitStack() as stack:
-        urls = stack.enter_context(postgres_url(nodes > 1)), stack.enter_context(exdbsql_url(nodes, True))
         connections = [stack.enter_context(psycopg.connect(url)) for url in urls]
         for connection in connections:
             connection.execute(SCHEMA)
             connection.commit()
         for name, load in LOADS.items():
-            times = []
+            runs = []
             for _ in range(rounds):
-                (theirs, expected), (ours, outcome) = (timed(connection, *load) for connection in connections)
-                if outcome != expected:
-                    raise SystemExit(f"{name}: {outcome} differs from PostgreSQL's {expected}")
-                times.append((theirs, ours, theirs / ours))
-            yield "| {} | {:,.0f} | {:,.0f} | {:.2f} |".format(name, *map(median, zip(*times, strict=True)))
+                took_ms, outcomes = zip(*(timed(connection, *load) for connection in connections), strict=True)
+                if any(outcome != outcomes[0] for outcome in outcomes):
+                    raise SystemExit(f"{name}: the outcomes differ: {outcomes}")
+                runs.append(took_ms)
+            times[name] = list(map(median, zip(*runs, strict=True)))
+    return times
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rounds", type=int, default=3, help="runs of each load on each server")
-    parser.add_argument("--nodes", type=int, nargs="+", default=[1, 3], help="sizes of the exdbsql cluster")
-    parser.add_argument("--output", type=Path, help="Markdown file for the results")
+    parser.add_argument("--nodes", type=int, nargs="+", default=[1], help="sizes of the clusters")
     options = parser.parse_args()
-    method = f"`python benchmarks/routines.py`: medians of {options.rounds} interleaved runs, with psycopg's defaults."
-    report("Routines", method, (compare(nodes, options.rounds) for nodes in options.nodes), options.output)
+    with ExitStack() as stack:
+        servers = postgresql(flush=True), *(exdbsql_nodes(count, flush=True) for count in options.nodes)
+        urls = [stack.enter_context(server)[0] for server in servers]
+        method = f"psycopg, beside {version_of(urls[0])}. Medians of {options.rounds} interleaved runs."
+        times = measure(urls, options.rounds)
+    names = ["PostgreSQL", *map(cluster_name, options.nodes)]
+    report(method, comparison("Milliseconds", names, times, is_rate=False))
 
 
 if __name__ == "__main__":

@@ -9,15 +9,14 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import cache, partial
 from itertools import accumulate
-from pathlib import Path
 from random import Random
 from statistics import median
 from string import ascii_lowercase
 from time import perf_counter, sleep
 
 import psycopg
-from network_report import report
-from pgbench import exdbsql_url, postgres_url
+from report import ratio, report
+from servers import exdbsql_nodes, postgresql, version_of
 
 LETTER_WEIGHTS = list(accumulate([82, 15, 28, 43, 127, 22, 20, 61, 70, 2, 8, 40, 24, 67, 75, 19, 1, 60, 63, 91, 28, 10, 24, 2, 20, 1]))  # fmt: skip
 """The frequencies of the letters in English."""
@@ -197,12 +196,11 @@ def timed(connection: psycopg.Connection, sql: str, parameters: Sequence[object]
     return (perf_counter() - start) * 1e6, sorted(rows or ())
 
 
-def compare(rows: int, names: list[str], runs: int) -> Iterator[str]:
-    yield f"\n| {rows:,} rows | PostgreSQL, µs | exdbsql, µs | Speed ratio | Index, MB (PostgreSQL) | Build, s (PostgreSQL) |"
+def compare(urls: list[str], rows: int, names: list[str], runs: int) -> Iterator[str]:
+    yield f"\n| {rows:,} rows | PostgreSQL, µs | One node, µs | Ratio | Index, MB (PostgreSQL) | Build, s (PostgreSQL) |"
     yield "|---|--:|--:|--:|--:|--:|"
     words = Words(rows)
     with ExitStack() as stack:
-        urls = stack.enter_context(postgres_url(standby=False)), stack.enter_context(exdbsql_url(1, disk=True))
         connections = [stack.enter_context(psycopg.connect(url)) for url in urls]
         for connection in connections:
             connection.execute("CREATE EXTENSION pg_trgm; CREATE EXTENSION btree_gist")
@@ -221,8 +219,9 @@ def compare(rows: int, names: list[str], runs: int) -> Iterator[str]:
                     (theirs, expected), (ours, found) = (timed(one, sql, parameters(words, row)) for one in connections)
                     if found != expected:
                         raise SystemExit(f"{name}: {found} differs from PostgreSQL's {expected}")
-                    times.append((theirs, ours, theirs / ours))
-                speeds = "{:,.0f} | {:,.0f} | {:.2f}".format(*map(median, zip(*times, strict=True)))
+                    times.append((theirs, ours))
+                theirs, ours = map(median, zip(*times, strict=True))
+                speeds = f"{theirs:,.0f} | {ours:,.0f} | {ratio(theirs / ours)}"
                 yield f"| {name} | {speeds} | {our_mb:.1f} ({their_mb:.1f}) | {our_s:.1f} ({their_s:.1f}) |"
                 for connection in connections:
                     connection.commit()
@@ -230,21 +229,13 @@ def compare(rows: int, names: list[str], runs: int) -> Iterator[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rows", type=int, nargs="+", default=[100_000, 1_000_000], help="sizes of the table")
+    parser.add_argument("--rows", type=int, default=100_000, help="size of the table")
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), help="default: all")
-    parser.add_argument("--runs", type=int, default=1000, help="runs of each statement on each server")
-    parser.add_argument("--output", type=Path, help="Markdown file for the results")
+    parser.add_argument("--runs", type=int, default=500, help="runs of each statement on each server")
     options = parser.parse_args()
-    method = (
-        f"`python benchmarks/search.py`: medians of {options.runs:,} interleaved runs, with psycopg's defaults.\n"
-        "A speed ratio above 1 means that exdbsql is faster. Both servers flush each commit to disk.\n"
-        "They load their tables and build their indexes at the same time.\n"
-        "The inserts start after a pause, in which exdbsql finishes the checkpoint of the load.\n"
-        "An index size is `pg_relation_size`, which exdbsql [estimates](../docs/indexes.md#memory-and-speed)."
-    )
-    report(
-        "Searches", method, (compare(rows, options.workloads, options.runs) for rows in options.rows), options.output
-    )
+    with postgresql(flush=True) as reference, exdbsql_nodes(1, flush=True) as node:
+        method = f"psycopg, beside {version_of(*reference)}. Medians of {options.runs:,} interleaved runs."
+        report(method, compare([*reference, *node], options.rows, options.workloads, options.runs))
 
 
 if __name__ == "__main__":

@@ -13,8 +13,8 @@ from unittest.mock import patch
 
 import psycopg
 from current_reads import leader_first
-from network_report import report
-from network_servers import exdbsql_nodes
+from report import report
+from servers import exdbsql_nodes
 
 SCHEMA = (
     "CREATE TABLE plain (id serial PRIMARY KEY, name text)",
@@ -38,8 +38,7 @@ LOADS = {
 
 @contextmanager
 def cluster(disk: bool) -> Iterator[list[str]]:
-    with exdbsql_nodes(3, disk) as nodes:
-        urls = [node.args[0].replace("exdb://", "postgresql://exdb@") + "/bench" for node in nodes]
+    with exdbsql_nodes(3, disk) as urls:
         with psycopg.connect(urls[0], autocommit=True, options="-c synchronous_commit=all") as connection:
             for sql in SCHEMA:
                 connection.execute(sql)
@@ -73,7 +72,6 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=7, help="runs of one second for each load and setting")
     parser.add_argument("--disk", action="store_true", help="use durable nodes")
     parser.add_argument("--against", type=Path, help="compare with the defaults of another checkout")
-    parser.add_argument("--output", type=Path, help="Markdown file for the results")
     options = parser.parse_args()
     with ExitStack() as stack:
         urls = stack.enter_context(cluster(options.disk))
@@ -81,8 +79,9 @@ def main() -> None:
         if options.against is not None:
             with patch.dict(os.environ, PYTHONPATH=str(options.against.resolve()), PYTHONSAFEPATH="1"):
                 other, name = (stack.enter_context(cluster(options.disk)), ""), "The other checkout"
-        method = f"`python benchmarks/serial_inserts.py`: medians of {options.rounds} interleaved runs of 1 s."
-        report("Serial inserts", method, (rates([other, (urls, "")], name, options.rounds),), options.output)
+        report(
+            f"Medians of {options.rounds} interleaved runs of 1 s.", rates([other, (urls, "")], name, options.rounds)
+        )
 
 
 if __name__ == "__main__":

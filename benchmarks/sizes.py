@@ -1,4 +1,4 @@
-"""How it grows: memory per row, the same work on tables of 10,000 to 5,000,000 rows, and beside open transactions.
+"""How it grows: the same work on tables of 10,000 to 5,000,000 rows, and beside open transactions.
 
 Point work should stay flat and scans grow in proportion; each size runs in a process of its own.
 """
@@ -6,7 +6,6 @@ Point work should stay flat and scans grow in proportion; each size runs in a pr
 import multiprocessing
 import time
 from collections.abc import Callable
-from pathlib import Path
 from statistics import median
 from typing import Any
 
@@ -19,46 +18,12 @@ from exdbsql.schema.model.dictionary import Dictionary
 
 SIZES = (10_000, 100_000, 1_000_000, 5_000_000)
 OPEN = (1, 100, 10_000)
-MEMORY_ROWS = 1_000_000
 
 
 def in_own_process(function: Callable[[int], Any], argument: int) -> Any:
     """What `function` gives, run in a new process."""
     with multiprocessing.get_context("spawn").Pool(1) as pool:
         return pool.apply(function, (argument,))
-
-
-def resident_bytes() -> int:
-    """Memory of this process that is resident; Linux only."""
-    for line in Path("/proc/self/status").read_text(encoding="ascii").splitlines():
-        if line.startswith("VmRSS"):
-            return int(line.split()[1]) * 1024
-    raise RuntimeError("no VmRSS in /proc/self/status")
-
-
-def bytes_per_row(rows: int) -> float:
-    """Growth of the process by a table with a primary key, per row; the rows come from a generator."""
-    connection = exdbsql.connect()
-    cursor = connection.cursor()
-    cursor.execute(work.ITEM.format("item"))
-    before = resident_bytes()
-    step = 50_000
-    for start in range(0, rows, step):
-        batch = [(300 + i, 300 + i, f"item{i:08d}", i / 7) for i in range(start, start + step)]
-        cursor.executemany("INSERT INTO item VALUES (?, ?, ?, ?)", batch)
-        connection.commit()
-        del batch
-    return (resident_bytes() - before) / rows
-
-
-def memory_table() -> list[str]:
-    """The lines of the table."""
-    used = in_own_process(bytes_per_row, MEMORY_ROWS)
-    return [
-        "| memory per row (int, int, text of 12, float; primary key) | wanted |",
-        "|---|---|",
-        f"| {used:.0f} bytes | ≤ 350 bytes |",
-    ]
 
 
 def timed(connection: Any, run: work.Timed, repeats: int) -> float:
@@ -108,13 +73,13 @@ def with_open_transactions(number: int) -> list[tuple[str, float]]:
     return measured(connection, 100_000)
 
 
-def growth_tables(add: Callable[..., None]) -> None:
+def print_growth() -> None:
     """Both tables, as they come."""
     for title, function, arguments in (
         ("rows", growth_at, SIZES),
         ("open transactions, 100,000 rows", with_open_transactions, OPEN),
     ):
         columns = [in_own_process(function, argument) for argument in arguments]
-        add("", f"| {title} | " + " | ".join(f"{a:,}" for a in arguments) + " |", "|---|" + "---|" * len(arguments))
+        print(f"\n| {title} | " + " | ".join(f"{a:,}" for a in arguments) + " |\n|---|" + "---|" * len(arguments))
         for number, (name, _) in enumerate(columns[0]):
-            add(f"| {name} | " + " | ".join(f"{column[number][1] * 1e6:,.3f} µs" for column in columns) + " |")
+            print(f"| {name} | " + " | ".join(f"{column[number][1] * 1e6:,.3f} µs" for column in columns) + " |")

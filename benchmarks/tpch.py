@@ -1,7 +1,6 @@
 """The 22 queries after TPC-H, beside sqlite3, and DuckDB where it is installed: each result checked, each query timed.
 
     python benchmarks/tpch.py --scale 0.05
-    python benchmarks/tpch.py --scale 0.01 --write       writes benchmarks/TPCH.md
 
 All three hold the same tables in memory, with the same secondary indexes on foreign keys (DuckDB without: it needs none). A
 query runs once to be planned and compared, then in alternating rounds; the best round counts. exdbsql and DuckDB work in exact
@@ -10,7 +9,6 @@ numerics, SQLite in floats.
 
 import argparse
 import datetime
-import platform
 import sqlite3
 import sys
 import time
@@ -26,7 +24,6 @@ import exdbsql
 from tpch_data import workload
 from tpch_data.generator import Generator
 
-RESULTS = Path(__file__).parent / "TPCH.md"
 Run = Callable[[str], list[tuple[Any, ...]]]
 
 
@@ -99,17 +96,13 @@ def main() -> None:
     parser.add_argument("--seed", type=int, default=7)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--only", type=int, nargs="*", default=list(workload.NUMBERS), help="numbers of queries")
-    parser.add_argument("--write", action="store_true", help="write benchmarks/TPCH.md")
     arguments = parser.parse_args()
     tables = Generator(arguments.scale, arguments.seed).tables()
     made = {"exdbsql": ours(tables), "sqlite3": sqlite(tables), "DuckDB": duckdb(tables)}
     runs = {name: run for name, run in made.items() if run is not None}
     others = [name for name in runs if name != "exdbsql"]
     lines = [
-        f"# Queries after TPC-H, scale {arguments.scale:g}: {len(tables['lineitem']):,} line items in memory",
-        "",
-        f"`python benchmarks/tpch.py --scale {arguments.scale:g}` on {datetime.date.today().isoformat()}, "
-        + f"Python {platform.python_version()}, SQLite {sqlite3.sqlite_version}, {platform.machine()}. Milliseconds; the best of "
+        f"{len(tables['lineitem']):,} line items, SQLite {sqlite3.sqlite_version}. Milliseconds; the best of "
         + f"{arguments.rounds} alternating rounds. A ratio above 1 means that exdbsql is faster. Every result was the same on all sides.",
         "",
         "| query | rows | "
@@ -121,10 +114,7 @@ def main() -> None:
     ]
     print("\n".join(lines), flush=True)
     for number in arguments.only:
-        lines.append(line_of(number, runs, arguments.rounds, small=arguments.scale < 0.01))
-        print(lines[-1], flush=True)
-    if arguments.write:
-        RESULTS.write_text("\n".join(lines) + "\n", encoding="utf-8")
+        print(line_of(number, runs, arguments.rounds, small=arguments.scale < 0.01), flush=True)
 
 
 if __name__ == "__main__":

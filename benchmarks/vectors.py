@@ -11,8 +11,8 @@ from typing import Any
 
 import numpy as np
 import psycopg
-from network_report import report
-from pgbench import exdbsql_url
+from report import report
+from servers import exdbsql_nodes
 
 TABLE = "nearest_benchmark"
 NEAREST = f"SELECT id FROM {TABLE} ORDER BY embedding <-> %b::vector LIMIT 10"
@@ -56,7 +56,7 @@ def compare(dsn: str, count: int, dimensions: int, rounds: int) -> Iterator[str]
     rng = np.random.default_rng(1)
     vectors = rng.standard_normal((count, dimensions), dtype=np.float32)
     with (
-        exdbsql_url(1, False) as url,
+        exdbsql_nodes(1) as (url,),
         psycopg.connect(dsn, autocommit=True) as theirs,
         psycopg.connect(url, autocommit=True) as ours,
     ):
@@ -93,13 +93,12 @@ def main() -> None:
     parser.add_argument("--rows", type=int, default=100_000)
     parser.add_argument("--dimensions", type=int, default=384)
     parser.add_argument("--rounds", type=int, default=21, help="searches of each kind on each server")
-    parser.add_argument("--output", type=Path, help="Markdown file for the results")
     options = parser.parse_args()
     method = (
-        f"`python benchmarks/vectors.py DSN`: the ten nearest of {options.rows:,} vectors of {options.dimensions} "
+        f"The ten nearest of {options.rows:,} vectors of {options.dimensions} "
         f"dimensions. Medians of {options.rounds} interleaved searches through psycopg."
     )
-    report("Vectors", method, [compare(options.dsn, options.rows, options.dimensions, options.rounds)], options.output)
+    report(method, compare(options.dsn, options.rows, options.dimensions, options.rounds))
 
 
 if __name__ == "__main__":

@@ -90,7 +90,7 @@ def test_relative_links_resolve(document):
 
 
 def test_pages_that_source_files_name_exist():
-    patterns = ["Makefile", "*.toml", "*.py", "examples/*.service", "benchmarks/*.md"]
+    patterns = ["Makefile", "*.toml", "*.py", "examples/*.service", "benchmarks/*.py"]
     patterns += [f"{folder}/**/*.py" for folder in ("cluster", "engine", "examples", "exdbsql", "schema", "shell")]
     texts = [path.read_text(encoding="utf-8") for pattern in patterns for path in ROOT.glob(pattern)]
     named = {page for text in texts for page in re.findall(r"\bdocs/[\w-]+\.md", text)}

@@ -1,4 +1,4 @@
-"""Replicated stores that are servers of their own, for the cluster benchmark: etcd.
+"""etcd for the cluster benchmark.
 
 Each node process starts one server as its child, and its writers are clients of that server, over loopback: that is how it is
 used. It writes to disk, so its folder should lie in memory.
@@ -8,48 +8,18 @@ import base64
 import http.client
 import json
 import shutil
-import socket
-import subprocess
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-PATIENCE_S = 60.0
-
-
-def free_port() -> int:
-    with socket.socket() as one:
-        one.bind(("127.0.0.1", 0))
-        return int(one.getsockname()[1])
-
-
-def child(command: Sequence[str], log: Path) -> "subprocess.Popen[bytes]":
-    """A server that ends with this process, whatever ends it."""
-    with log.open("wb") as output:
-        return subprocess.Popen(
-            ["setpriv", "--pdeathsig", "KILL", *command], stdin=subprocess.DEVNULL, stdout=output, stderr=output
-        )
-
-
-def until(succeeds: Callable[[], object], is_hopeless: Callable[[], object] = bool) -> None:
-    """Try again until nothing is raised; raises what was raised last, at once where there is no hope."""
-    end = time.monotonic() + PATIENCE_S
-    while True:
-        try:
-            succeeds()
-            return
-        except Exception:
-            if time.monotonic() > end or is_hopeless():
-                raise
-            time.sleep(0.1)
+from servers import PATIENCE_S, child, free_ports, until
 
 
 class Etcd:
     """etcd with its JSON gateway: a commit is one put, or one transaction of puts."""
 
     def __init__(self, node: int, ports: list[int], state_dir: str) -> None:
-        self.node, self.port = node, free_port()
+        self.node, self.port = node, free_ports(1)[0]
         Path(state_dir).mkdir(parents=True)
         peer, client = f"http://127.0.0.1:{ports[node]}", f"http://127.0.0.1:{self.port}"
         members = ",".join(f"n{number}=http://127.0.0.1:{port}" for number, port in enumerate(ports))

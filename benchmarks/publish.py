@@ -1,0 +1,175 @@
+"""Runs the benchmarks of docs/performance.md, and rewrites that page's figures, its chart and the README's table.
+
+The page is the only store of figures. A section that is not run, or whose peer is not installed, keeps its own. The
+summary is computed from the tables on the page.
+"""
+
+import argparse
+import re
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from datetime import date
+from pathlib import Path
+from statistics import geometric_mean
+from typing import NamedTuple
+
+from chart import Spread, draw
+from report import MEAN, SKIPPED, machine, ratio, row
+
+ROOT = Path(__file__).resolve().parent.parent
+PAGE, CHART, README = "docs/performance.md", "docs/performance.svg", "README.md"
+SERIES = "One node", "Three nodes"
+
+
+class Section(NamedTuple):
+    """A program in this folder with its arguments, and the further arguments of a trial."""
+
+    command: str
+    smallest: str
+
+
+SECTIONS = {
+    "pgbench": Section("pgbench.py", "--rounds 1 --clients 8"),
+    "flushed": Section("pgbench.py --flush", "--rounds 1 --clients 1"),
+    "sysbench": Section("sysbench.py", "--rounds 1 --seconds 1 --threads 1"),
+    "django": Section("django_requests.py", "--rounds 2"),
+    "memory": Section("memory.py", "--rows 20000"),
+    "search": Section("search.py", "--rows 10000 --runs 20 --workloads jsonb exclusion"),
+    "routines": Section("routines.py", "--rounds 1"),
+    "embedded": Section("application.py --modes default,locks", "--orders 2000 --rounds 1"),
+}
+
+
+class Headline(NamedTuple):
+    """A line of the summary. `rows` is a pattern for the title of a table, a colon and the name of a row."""
+
+    title: str
+    peer: str
+    section: str
+    rows: str = ""
+
+
+HEADLINES = [
+    Headline("pgbench, select-only", "PostgreSQL", "pgbench", ": Select-only"),
+    Headline("pgbench, TPC-B", "PostgreSQL", "pgbench", ": TPC-B"),
+    Headline("pgbench, TPC-B with flushed commits", "PostgreSQL", "flushed"),
+    Headline("sysbench OLTP", "Galera", "sysbench"),
+    Headline("Django requests", "PostgreSQL", "django", "^Median"),
+    Headline("Django requests, first round", "PostgreSQL", "django", "^First"),
+    Headline("Loading with INSERT ... SELECT", "PostgreSQL", "memory", ": Load"),
+    Headline("GIN and GiST indexes", "PostgreSQL", "search"),
+    Headline("PL/pgSQL and triggers", "PostgreSQL", "routines"),
+    Headline("Embedded, native driver", "sqlite3", "embedded"),
+]
+
+
+def _block(name: str) -> re.Pattern[str]:
+    return re.compile(rf"(?<=<!-- {name} -->\n).*?(?=<!-- end -->)", re.DOTALL)
+
+
+def read_block(path: Path, name: str) -> str:
+    found = _block(name).search(path.read_text(encoding="utf-8"))
+    if found is None:
+        raise SystemExit(f"{path} has no lines between <!-- {name} --> and <!-- end -->")
+    return found[0]
+
+
+def write_block(path: Path, name: str, text: str) -> None:
+    read_block(path, name)
+    page = _block(name).sub(lambda _: f"{text.strip()}\n\n", path.read_text(encoding="utf-8"))
+    path.write_text(page, encoding="utf-8")
+
+
+def ratios(text: str) -> Iterator[tuple[str, str, float]]:
+    """Yield the row, the series and the value of each cell in a column "Ratio". Rows are named as in `Headline`."""
+    for table in re.findall(r"(?:^\|.*\n)+", text, re.MULTILINE):
+        titles, _, *rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines())
+        for cells in rows:
+            for column, (title, cell) in enumerate(zip(titles, cells, strict=True)):
+                if title == "Ratio" and cell and cells[0] != MEAN:
+                    series = titles[column - 1] if titles[column - 1] in SERIES else SERIES[0]
+                    yield f"{titles[0]}: {cells[0]}", series, float(cell)
+
+
+def summarize(page: Path) -> Iterator[tuple[Headline, list[Spread | None]]]:
+    """Yield each headline that has figures, with its spread in each of the `SERIES`."""
+    for headline in HEADLINES:
+        cells = [cell for cell in ratios(read_block(page, headline.section)) if re.search(headline.rows, cell[0])]
+        columns = [[value for _, series, value in cells if series == wanted] for wanted in SERIES]
+        if cells:
+            yield headline, [Spread(geometric_mean(one), min(one), max(one)) if one else None for one in columns]
+
+
+def _cell(spread: Spread | None) -> str:
+    if spread is None:
+        return ""
+    mean = f"**{ratio(spread.mean)}**"
+    return mean if spread.lowest == spread.highest else f"{mean} ({ratio(spread.lowest)} to {ratio(spread.highest)})"
+
+
+def write_summary(root: Path) -> None:
+    summary = list(summarize(root / PAGE))
+    lines = [row("Work", "Relative to", *SERIES), "|---|---|---|---|"]
+    lines += [row(headline.title, headline.peer, *map(_cell, spreads)) for headline, spreads in summary]
+    for name, _, value in ratios(read_block(root / PAGE, "memory")):
+        if ": Memory" in name:
+            lines.append(f"\nRows and indexes take **{value:.1f}** times as much memory as PostgreSQL needs on disk.")
+    for path in (PAGE, README):
+        write_block(root / path, "summary", "\n".join(lines))
+    chart = draw([(headline.title, headline.peer, spreads) for headline, spreads in summary], SERIES)
+    (root / CHART).write_text(chart, encoding="utf-8")
+
+
+def commit() -> str:
+    """Return the commit that is measured. The figures that this program writes do not count as changes."""
+    git = ["git", "-C", str(ROOT)]
+    if not shutil.which("git") or not (ROOT / ".git").exists():
+        return "an unknown commit"
+    name = subprocess.check_output([*git, "rev-parse", "--short=8", "HEAD"], text=True).strip()
+    changes = subprocess.check_output([*git, "status", "--porcelain", "--", "*.py", "*.c"], text=True)
+    return f"commit `{name}`{' with changes' if changes else ''}"
+
+
+def run_section(name: str, root: Path, is_trial: bool) -> int:
+    """Run a section, rewrite its figures if it succeeds, and return its exit status."""
+    section, start = SECTIONS[name], time.monotonic()
+    command = f"benchmarks/{section.command}{f' {section.smallest}' if is_trial else ''}"
+    print(f"== {name}: python {command}", flush=True)
+    caption = f"`python {command}` on {commit()}, {date.today()}, {machine()}."
+    done = subprocess.run([sys.executable, *command.split()], cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
+    if done.returncode:
+        print(f"{name} {'is skipped' if done.returncode == SKIPPED else 'failed'} and keeps its figures\n", flush=True)
+    else:
+        write_block(root / PAGE, name, f"{caption}\n{done.stdout}")
+        print(f"{done.stdout}\n{name} took {time.monotonic() - start:.0f} s\n", flush=True)
+    return done.returncode
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("sections", nargs="*", metavar="SECTION", help=f"{', '.join(SECTIONS)}; by default all")
+    parser.add_argument("--trial", type=Path, metavar="DIR", help="use the smallest sizes, and write to copies in DIR")
+    options = parser.parse_args()
+    if unknown := set(options.sections) - SECTIONS.keys():
+        parser.error(f"unknown section {min(unknown)}; choose from {', '.join(SECTIONS)}")
+    root = options.trial or ROOT
+    if options.trial and root.resolve() == ROOT:
+        parser.error("--trial must not write to the repository's own pages")
+    for path in (PAGE, README):
+        if not (root / path).exists():
+            (root / path).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / path, root / path)
+    failed = []
+    for name in options.sections or SECTIONS:
+        if run_section(name, root, bool(options.trial)) not in (0, SKIPPED):
+            failed.append(name)
+        write_summary(root)
+    if failed:
+        raise SystemExit(f"failed: {', '.join(failed)}")
+
+
+if __name__ == "__main__":
+    main()
