@@ -4,22 +4,26 @@ Texts stay bytes, because an earlier message of a pipeline may change the client
 """
 
 import struct
-from collections.abc import Callable, Iterator
-from typing import Any, Final
+from collections.abc import Iterator
+from typing import Final
 
 from exdbsql.common.binary_values import INT32, read_fields
 from exdbsql.schema.errors import ProtocolError
 
-Message = tuple[Any, ...]
-"""The type byte, followed by the fields."""
-
 QUERY, PARSE, BIND, DESCRIBE, EXECUTE, CLOSE, FLUSH, SYNC, FUNCTION_CALL, TERMINATE = b"QPBDECHSFX"
 COPY_DATA, COPY_DONE, COPY_FAIL, PASSWORD = b"dcfp"
+KINDS: Final = frozenset(b"QPBDECHSFXdcf")
 CANCEL_REQUEST, SSL_REQUEST, GSS_REQUEST = (1234 << 16 | code for code in (5678, 5679, 5680))
 STARTUP_LIMIT: Final = 10_000
 DETECTION_BYTES: Final = 5
 
 _HEADER: Final = struct.Struct("!BI")
+_WITH_BODY: Final = KINDS - {FLUSH, SYNC, TERMINATE, COPY_DONE}
+_PARSING_ERRORS: Final = (ValueError, IndexError, struct.error)
+
+
+class MalformedMessage(ProtocolError):
+    """A message that violates the framing or its own layout."""
 
 
 def is_startup(start: bytes | bytearray) -> bool:
@@ -68,8 +72,11 @@ class MessageReader:
         self._buffer = bytearray()
         self._needed = 0
 
-    def feed(self, data: bytes) -> Iterator[Message]:
-        """Yield the messages that `data` completes."""
+    def feed(self, data: bytes) -> Iterator[tuple[int, bytes, int]]:
+        """For each message that `data` completes, yield its type, its body, and the type of the next message.
+
+        The last is 0 unless that message is complete too.
+        """
         buffer = self._buffer
         if buffer:
             buffer += data
@@ -77,82 +84,82 @@ class MessageReader:
                 return
             data, self._needed = bytes(buffer), 0
             buffer.clear()
-        at, size = 0, len(data)
+        at, size, previous, body, error = 0, len(data), 0, b"", None
         while size - at >= 5:
             kind, length = _HEADER.unpack_from(data, at)
-            decode = _DECODERS.get(kind)
-            if decode is None:
-                raise ProtocolError(f"invalid frontend message type {kind}")
-            if not 4 <= length <= self._limit:
-                raise ProtocolError(f"invalid message length {length}: the limit (max_frame_size) is {self._limit}")
+            if not (4 <= length <= self._limit and kind in _WITH_BODY) and not (length == 4 and kind in KINDS):
+                error = self._invalid_header(kind, length)
+                break
             end = at + 1 + length
             if end > size:
                 self._needed = 1 + length
                 break
-            try:
-                message = decode(kind, data[at + 5 : end])
-            except (ValueError, IndexError, struct.error):
-                raise ProtocolError(f'invalid format of message "{chr(kind)}"') from None
-            yield message
-            at = end
+            if previous:
+                yield previous, body, kind
+            previous, body, at = kind, data[at + 5 : end], end
+        if previous:
+            yield previous, body, 0
+        if error is not None:
+            raise error
         if at < size:
             buffer += data[at:]
 
-
-def _empty(kind: int, body: bytes) -> Message:
-    if body:
-        raise ValueError
-    return (kind,)
-
-
-def _opaque(kind: int, body: bytes) -> Message:
-    return kind, body
+    def _invalid_header(self, kind: int, length: int) -> MalformedMessage:
+        if kind not in KINDS:
+            return MalformedMessage(f"invalid frontend message type {kind}")
+        if 4 <= length <= self._limit:
+            return _invalid(kind)
+        return MalformedMessage(f"invalid message length {length}: the limit (max_frame_size) is {self._limit}")
 
 
-def _text(kind: int, body: bytes) -> Message:
-    if body.index(0) != len(body) - 1:
-        raise ValueError
-    return kind, body[:-1]
+def _invalid(kind: int) -> MalformedMessage:
+    return MalformedMessage(f'invalid format of message "{chr(kind)}"')
 
 
-def _parse(kind: int, body: bytes) -> Message:
+def text(body: bytes, kind: int = QUERY) -> bytes:
+    """The string of a Query or CopyFail."""
+    string, terminator, rest = body.partition(b"\0")
+    if rest or not terminator:
+        raise _invalid(kind)
+    return string
+
+
+def parse(body: bytes) -> tuple[bytes, bytes, tuple[int, ...]]:
     """Statement name, text and type OIDs."""
-    name, sql, rest = body.split(b"\0", 2)
-    return kind, name, sql, struct.unpack(f"!2x{rest[0] << 8 | rest[1]}I", rest)
+    try:
+        name, sql, rest = body.split(b"\0", 2)
+        return name, sql, struct.unpack(f"!2x{rest[0] << 8 | rest[1]}I", rest)
+    except _PARSING_ERRORS:
+        raise _invalid(PARSE) from None
 
 
-def _bind(kind: int, body: bytes) -> Message:
+def bind(body: bytes) -> tuple[bytes, bytes, bytes, list[bytes | None], bytes]:
     """Portal name, statement name, parameter formats, values and result formats. The format lists stay packed."""
-    portal, statement, rest = body.split(b"\0", 2)
-    start = 2 + 2 * (rest[0] << 8 | rest[1])
-    values, end = read_fields(rest, start + 2, rest[start] << 8 | rest[start + 1])
-    if end + 2 + 2 * (rest[end] << 8 | rest[end + 1]) != len(rest):
-        raise ValueError
-    return kind, portal, statement, rest[2:start], values, rest[end + 2 :]
+    try:
+        portal, statement, rest = body.split(b"\0", 2)
+        start = 2 + 2 * (rest[0] << 8 | rest[1])
+        values, end = read_fields(rest, start + 2, rest[start] << 8 | rest[start + 1])
+        if end + 2 + 2 * (rest[end] << 8 | rest[end + 1]) != len(rest):
+            raise ValueError
+    except _PARSING_ERRORS:
+        raise _invalid(BIND) from None
+    return portal, statement, rest[2:start], values, rest[end + 2 :]
 
 
-def _target(kind: int, body: bytes) -> Message:
-    """Whether a portal is meant, and the name."""
-    if body[0] not in b"SP" or body.index(0) != len(body) - 1:
-        raise ValueError
-    return kind, body[:1] == b"P", body[1:-1]
+def target(body: bytes, kind: int) -> tuple[bool, bytes]:
+    """Whether Describe or Close means a portal, and the name."""
+    name, terminator, rest = body[1:].partition(b"\0")
+    if rest or not terminator or body[0] not in b"SP":
+        raise _invalid(kind)
+    return body[:1] == b"P", name
 
 
-def _execute(kind: int, body: bytes) -> Message:
+def execute(body: bytes) -> tuple[bytes, int]:
     """Portal name and row limit."""
-    name, rest = body.split(b"\0", 1)
-    return kind, name, INT32.unpack(rest)[0]
-
-
-_DECODERS: Final[dict[int, Callable[[int, bytes], Message]]] = {
-    PARSE: _parse,
-    BIND: _bind,
-    EXECUTE: _execute,
-    **dict.fromkeys((QUERY, COPY_FAIL), _text),
-    **dict.fromkeys((DESCRIBE, CLOSE), _target),
-    **dict.fromkeys((COPY_DATA, FUNCTION_CALL), _opaque),
-    **dict.fromkeys((FLUSH, SYNC, TERMINATE, COPY_DONE), _empty),
-}
+    name, _, rest = body.partition(b"\0")
+    if len(rest) != 4:
+        raise _invalid(EXECUTE)
+    return name, INT32.unpack(rest)[0]
 
 
 def binary_flags(packed: bytes, count: int, what: str) -> list[bool]:

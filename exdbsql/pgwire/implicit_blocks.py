@@ -8,13 +8,13 @@ from exdbsql.pgwire.statements import Statement
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import OperationalError
+from exdbsql.server.executors import WAITS_FOR_NODES
 from exdbsql.session.session import Session
 
 ENDS_TRANSACTION: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})
 BEGINS_TRANSACTION: Final = frozenset({"BEGIN", "START"})
 NEEDS_EXPLICIT_BLOCK: Final = ENDS_TRANSACTION | {"SAVEPOINT", "RELEASE"}
 DIFFERS_IN_BLOCK: Final = frozenset({"SET", "LOCK", "DECLARE"})
-WAITS_FOR_NODES: Final = frozenset({"SCATTER", "GATHER"})
 _OPENS_NO_BLOCK: Final = ENDS_TRANSACTION | BEGINS_TRANSACTION | WAITS_FOR_NODES | {"DISCARD", "VACUUM", "SAVEPOINT"}
 
 

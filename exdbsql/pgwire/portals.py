@@ -1,7 +1,7 @@
 """Portals: statements with their parameter values.
 
 Named portals and the cursors of DECLARE share one name space, as in PostgreSQL. Both are entries of the transaction
-block's `cursors`, so COMMIT, ROLLBACK TO and CLOSE treat them alike. Only the unnamed portal belongs to the handler.
+block's `cursors`, so COMMIT, ROLLBACK TO and CLOSE treat them alike. Only the unnamed portal is not.
 """
 
 from collections.abc import Mapping
@@ -41,19 +41,24 @@ class Portal:
     """A statement with its parameters. The first Execute runs it.
 
     Attributes:
+        is_simple: whether it belongs to a Query, whose answer includes the RowDescription.
         formats: the packed result formats of Bind.
         rows: the result of a cursor, or one that arrives in batches. Other results are only in `answer`.
         position: the number of rows that have been sent.
+        first, limit: the position at which the last Execute began, and its row limit.
         cursor: the entry of a named portal, which keeps its position between two Executes.
     """
 
     statement: Statement
+    is_simple: bool = False
     values: tuple[Any, ...] = ()
     formats: bytes = b""
     is_small: bool = True
     answer: Answer | None = None
     rows: ResultRows | None = None
     position: int = 0
+    first: int = 0
+    limit: int = 0
     cursor: OpenCursor | None = None
 
 

@@ -9,11 +9,10 @@ from exdbsql.common.result import ColumnInfo, Row
 from exdbsql.engine.query.catalog.oids import type_modifier, type_oid
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.frontend import binary_flags
-from exdbsql.pgwire.row_batches import batch_encoder
+from exdbsql.pgwire.row_batches import Writer, row_writer
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.value_size import rows_fit
 
 CHUNK_BYTES: Final = 256 * 1024
 """The output that is produced before the client has to read."""
@@ -21,9 +20,10 @@ CHUNK_BYTES: Final = 256 * 1024
 _COPIES: Final = 3
 """A row is in memory so many times on its way to the socket."""
 
-_FEW_ROWS: Final = 12
-_BATCH_ROWS: Final = 1000
-_BATCH_BYTES: Final = 4 * CHUNK_BYTES
+_INTERPRETED_ROWS: Final = 50
+"""A format generates its encoder after so many rows. Most statements are too rare or too small to repay that."""
+
+_MAX_GENERATED_COLUMNS: Final = 200
 _FIELD: Final = Struct("!IhIhih")
 _ROW_HEADER: Final = Struct("!cih")
 
@@ -37,6 +37,8 @@ class RowFormat:
 
     Attributes:
         description: the RowDescription message.
+        write: ``write(out, rows, start, end, limit_bytes)`` appends rows until `end`, or until `out` has reached the
+            limit. It returns the position of the next row.
     """
 
     def __init__(
@@ -54,17 +56,18 @@ class RowFormat:
             self._encoders.append(binary_codec(kind, encoding).encode if is_binary else _text_encoder(kind, encoding))
             self._text_types.append(None if is_binary else kind)
         self.description = backend.message(b"T", b"".join(fields))
+        self.write: Writer = self._interpret
+        self._written = 0
 
-    def write(self, out: bytearray, rows: Sequence[Row], start: int, end: int) -> int:
-        """Append rows until `end`, or until `out` holds a chunk. Return the position of the next row."""
-        while end - start > _FEW_ROWS and self._encoders:
-            batch = rows[start : min(end, start + _BATCH_ROWS)]
-            if not rows_fit(batch, _BATCH_BYTES):
-                break
-            out += batch_encoder(self._text_types, self._encoders)(batch)
-            start += len(batch)
-            if len(out) >= CHUNK_BYTES:
-                return start
+    def _check_size(self, size: int) -> None:
+        if size > CHUNK_BYTES:
+            self._check_room(_COPIES * size)
+
+    def _interpret(self, out: bytearray, rows: Sequence[Row], start: int, end: int, limit_bytes: int) -> int:
+        self._written += end - start
+        if self._written > _INTERPRETED_ROWS and 0 < len(self._encoders) <= _MAX_GENERATED_COLUMNS:
+            self.write = row_writer(self._text_types, self._encoders, self._check_size)
+            return self.write(out, rows, start, end, limit_bytes)
         encoders, length, header, count = self._encoders, INT32.pack, _ROW_HEADER.pack, len(self._encoders)
         for position in range(start, end):
             body = bytearray()
@@ -74,12 +77,12 @@ class RowFormat:
                 else:
                     data = encode(value)
                     if (size := len(data)) > CHUNK_BYTES:
-                        self._check_room(_COPIES * (len(body) + size))
+                        self._check_size(len(body) + size)
                     body += length(size)
                     body += data
             out += header(b"D", len(body) + 6, count)
             out += body
-            if len(out) >= CHUNK_BYTES:
+            if len(out) >= limit_bytes:
                 return position + 1
         return end
 

@@ -1,12 +1,12 @@
-"""Generates the function that encodes a batch of rows as DataRow messages.
+"""Generates the function that encodes rows as DataRow messages.
 
 The function builds a string in which each character stands for one byte, so ASCII values need no encoding call.
 Its source depends only on the category of each column.
 """
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import Any, Final
+from uuid import UUID
 
 from exdbsql.common.binary_values import INT16, INT32, NULL
 from exdbsql.common.result import Row
@@ -14,14 +14,28 @@ from exdbsql.engine.mvcc.generated_code import define
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.types.sql_types import SqlType
 
+Writer = Callable[[bytearray, Sequence[Row], int, int, int], int]
+
 _BYTES: Final = "latin-1"
 _GENERAL: Final = "{v} = {encode}({v}).decode(BYTES)"
-_INTEGER: Final = "{v} = str({v})"
+_INTEGER: Final = "{v} = repr({v})"
 _TEXT: Final = "if type({v}) is not str or not {v}.isascii(): " + _GENERAL
 _NUMERIC: Final = "{v} = text if {v} and EXPONENT not in (text := str({v})) else {encode}({v}).decode(BYTES)"
+_ASCII: Final = "{v} = {format}({v})"
+_ASCII_TYPES: Final = frozenset(
+    {"boolean", "double precision", "date", "timestamp without time zone", "timestamp with time zone"}
+)
+_UUID: Final = "{v} = uuid_text({v})"
 _SHORT: Final = 1024
-_PREFIX: Final = f"PREFIXES[{{0}}] if {{0}} < {_SHORT} else pack({{0}}).decode(BYTES)"
+
+
+def _uuid_text(value: UUID) -> str:
+    text = value.int.to_bytes(16).hex()
+    return f"{text[:8]}-{text[8:12]}-{text[12:16]}-{text[16:20]}-{text[20:]}"
+
+
 _NAMES: Final = {
+    "uuid_text": _uuid_text,
     "BYTES": _BYTES,
     "EMPTY": "",
     "EXPONENT": "E",
@@ -32,11 +46,17 @@ _NAMES: Final = {
 }
 
 
-def batch_encoder(
-    text_types: Sequence[SqlType | None], encoders: Sequence[Callable[[Any], bytes]]
-) -> Callable[[Sequence[Row]], bytes]:
-    """The encoder for rows of one or more columns. A column in binary format has None in `text_types`."""
-    return partial(_generate(tuple(map(_conversion, text_types))), encoders)
+def row_writer(
+    text_types: Sequence[SqlType | None], encoders: Sequence[Callable[[Any], bytes]], check_size: Callable[[int], None]
+) -> Writer:
+    """The `RowFormat.write` for rows of one or more columns.
+
+    Args:
+        text_types: the type of each column, or None for a column in binary format.
+        check_size: is called with the bytes that a row has so far, after each long value.
+    """
+    formats = [kind and kind.format for kind in text_types]
+    return _generate(tuple(map(_conversion, text_types)))(check_size, *encoders, *formats)
 
 
 def _conversion(kind: SqlType | None) -> str:
@@ -46,24 +66,41 @@ def _conversion(kind: SqlType | None) -> str:
         return _INTEGER
     if kind.is_text:
         return _TEXT
-    return _NUMERIC if kind.name == "numeric" else _GENERAL
+    if kind.name in _ASCII_TYPES:
+        return _ASCII
+    return {"numeric": _NUMERIC, "uuid": _UUID}.get(kind.name, _GENERAL)
 
 
 @text_cache(256)
-def _generate(conversions: tuple[str, ...]) -> Callable[..., bytes]:
-    count = len(conversions)
-    values = "".join(f"v{n}, " for n in range(count))
-    fields = "".join(f"p{n}, v{n}, " for n in range(count))
-    lines = ["def encode(encoders, rows):", " parts = []", f" for {values} in rows:", f"  total = {4 * count + 6}"]
+def _generate(conversions: tuple[str, ...]) -> Callable[..., Writer]:
+    numbers = range(len(conversions))
+
+    def each(pattern: str) -> str:
+        return "".join(pattern.format(n) + ", " for n in numbers)
+
+    lines = [
+        f"def make(check_size, {each('encode{}')}{each('format{}')}):",
+        " def write(out, rows, start, end, limit_bytes):",
+        "  parts = []; room = limit_bytes - len(out)",
+        "  for at in range(start, end):",
+        f"   {each('v{}')} = rows[at]; total = {4 * len(numbers) + 6}",
+    ]
     for n, conversion in enumerate(conversions):
         lines += [
-            f"  if v{n} is None: p{n} = NULL; v{n} = EMPTY",
-            "  else:",
-            "   " + conversion.format(v=f"v{n}", encode=f"encoders[{n}]"),
-            f"   size = len(v{n}); total += size; p{n} = {_PREFIX.format('size')}",
+            f"   if v{n} is None: p{n} = NULL; v{n} = EMPTY",
+            "   else:",
+            "    " + conversion.format(v=f"v{n}", encode=f"encode{n}", format=f"format{n}"),
+            f"    size = len(v{n}); total += size",
+            f"    if size < {_SHORT}: p{n} = PREFIXES[size]",
+            f"    else: check_size(total); p{n} = pack(size).decode(BYTES)",
         ]
     lines += [
-        f"  parts += (TAG, {_PREFIX.format('total')}, COUNT, {fields})",
-        " return EMPTY.join(parts).encode(BYTES)",
+        f"   size = PREFIXES[total] if total < {_SHORT} else pack(total).decode(BYTES)",
+        f"   parts += (TAG, size, COUNT, {each('p{0}, v{0}')})",
+        "   room -= total",
+        "   if room <= 0: end = at + 1; break",
+        "  out += EMPTY.join(parts).encode(BYTES)",
+        "  return end",
+        " return write",
     ]
-    return define("encode", lines, {**_NAMES, "COUNT": INT16.pack(count).decode(_BYTES)})
+    return define("make", lines, {**_NAMES, "COUNT": INT16.pack(len(numbers)).decode(_BYTES)})

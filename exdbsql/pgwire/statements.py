@@ -96,11 +96,11 @@ class Statement:
         return _NO_ROWS
 
 
-def statements_of(sql: str) -> Sequence[Statement]:
+def statements_of(sql: str) -> list[Statement]:
     """The statements of a Query message. An empty query has one empty statement."""
     text = sql.rstrip("; \t\r\n")
     if ";" not in text and (word := first_word(text)):
-        return (Statement(text, 0, word),)
+        return [Statement(text, 0, word)]
     return [Statement(*part) for part in split_statements(sql)] or [Statement("", 0)]
 
 
@@ -257,6 +257,9 @@ def _decoder(kind: SqlType, is_binary: bool, encoding: str) -> Decoder:
     stays_text = element == REAL or element.is_enum
     if kind.is_text or kind.is_enum or (stays_text and not is_binary):
         return lambda data: decode_text(data, encoding)
+    if not is_binary and kind.is_integer:
+        safe = 4 if kind.name == "smallint" else 9  # digits that are always in range
+        return lambda data: int(data) if len(data) <= safe and data.isdigit() else parse(decode_text(data, encoding))
     if not is_binary:
         return lambda data: parse(decode_text(data, encoding))
     decode = binary_codec(kind, encoding).decode

@@ -13,6 +13,7 @@ from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FrameReader
 from exdbsql.replication import commit_ids
 from exdbsql.schema.errors import Error
+from exdbsql.server.executors import not_begun
 from exdbsql.server.request_handler import Request, RequestHandler
 from exdbsql.server.scheduler import ScheduledConnection
 from exdbsql.session.session import Session
@@ -28,19 +29,21 @@ _ALIVE: Final = messages.encode(messages.ALIVE)
 class ClientConnection(ScheduledConnection[Request]):
     """One client connection. Runs in the event loop's thread."""
 
+    _handler: RequestHandler
+
     def __init__(self, service: "SqlService", session: Session, *, has_records: bool = True) -> None:
-        super().__init__(service)
+        super().__init__(service, session)
         self._reader = FrameReader(service.frame_limit)
         replication = service.database.replication
         self._names = None if replication is None else commit_ids.new_session()
         self._database_name = session.database_name
-        self._handler = RequestHandler(session, service.frame_limit, self._names, replication)
+        self._handler = RequestHandler(self._executor, service.frame_limit, self._names, replication)
         self._handler.has_records = has_records
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send the welcome."""
         super().connection_made(transport)
-        self._transport.write(
+        self._write(
             messages.encode(
                 messages.welcome({**self._service.greeting(), "names": self._names, "database": self._database_name})
             )
@@ -61,7 +64,7 @@ class ClientConnection(ScheduledConnection[Request]):
                     self._cancel_request(message[2])
                 elif operation == "bye":
                     self._run_next()
-                    self._transport.close()
+                    self._close()
                 else:
                     self._queue.append((message[0], operation, message[2:], self._reader.length))
             self._run_next()
@@ -71,11 +74,22 @@ class ClientConnection(ScheduledConnection[Request]):
             self._refuse(error)
 
     def _cancel_request(self, request_id: int) -> None:
+        """Fail a request with 57014, whether it is running or queued."""
         self._run_next()
-        self.cancel(lambda request: request[0] == request_id)
+        if self._running is not None and self._running[0] == request_id:
+            self._cancel(self._executor.request)
+            return
+        for position, request in enumerate(self._queue):
+            if request[0] == request_id:
+                del self._queue[position]
+                self._write(self._handler.refuse(request, not_begun()))
+                return
 
     def _refuse(self, error: Error) -> None:
         """Say why, and close."""
-        self._is_closing = True
-        self._transport.write(messages.encode(messages.refused(error)))
-        self._transport.close()
+        self._write(messages.encode(messages.refused(error)))
+        self._close()
+
+    def _refuse_queue(self, error: Error) -> None:
+        while self._queue:
+            self._write(self._handler.refuse(self._queue.popleft(), error))

@@ -1,93 +1,168 @@
-"""Decides where the statements of a session run, for any wire protocol.
+"""Runs the work of one connection in its fiber or in the pool, for any wire protocol.
 
-The switch to a pool thread and back costs more than a small statement. These therefore run in the event loop:
+The switch to a pool thread and back costs more than a small statement. These therefore stay in the event loop:
 
 - statements that are always short (:mod:`exdbsql.engine.query.short_statements`);
-- transaction control, while the transaction is small;
-- index reads that took less than `QUICK_S` when they last ran.
-
-An index read can be slow for other parameters. It then delays the loop by one pass over the matching rows, and returns
-to the pool for up to `PROBATION_RUNS` runs.
+- queries that have been quick so far (:mod:`.loop_budget`);
+- BEGIN, savepoints and settings, and the end of a small transaction.
 """
 
 from collections.abc import Callable
-from time import perf_counter, thread_time
-from typing import Final, Literal
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
+from exdbsql.cluster.threads import fibers
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.result import Answer, Parameters
-from exdbsql.schema.base.statements import first_word
+from exdbsql.replication import commit_ids
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.statements import first_keywords, first_word
+from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.server.time_slices import Task
 from exdbsql.session.session import Session
 
-Executor = Literal["loop", "pool", "thread"]
-"""Where a request runs: in a fiber of the event loop, in the bounded pool, or in a thread outside that bound."""
+if TYPE_CHECKING:
+    from exdbsql.server.service import SqlService
 
-QUICK_S: Final = 0.002
-PROBATION_RUNS: Final = 100
-KEPT_STATEMENTS: Final = 256
+T = TypeVar("T")
 
-_TRANSACTION_CONTROL: Final = frozenset({"BEGIN", "START", "SAVEPOINT", "RELEASE", "ROLLBACK", "COMMIT", "END"})
-_MAX_CONTROL_LENGTH: Final = 200
-_KEPT_CONTROLS: Final = 16
+SHARE: Final = 16
+"""The number of pipelined statements that one client may start before the loop serves the others."""
+
+WAITS_FOR_NODES: Final = frozenset({"SCATTER", "GATHER"})
+_ENDS_WORK: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})
+_CHANGES_SESSION: Final = frozenset({"BEGIN", "START", "SAVEPOINT", "RELEASE", "SET", "RESET", "DEALLOCATE"})
+_MAX_UTILITY_LENGTH: Final = 200
+_KEPT_UTILITIES: Final = 32
 
 
-class ExecutorPolicy:
-    """Chooses executors for one session, and measures the statements whose duration decides the choice.
+class Executor:
+    """Runs the work of one session. The connection's fiber calls it, and is suspended while a thread does the work.
 
     Attributes:
-        run: runs the statement of the last call of `for_statement`.
-        keeps_settings: whether that statement cannot change settings or other session state.
+        request: the number of the current request. The protocol increments it when a request ends.
+        cancelled: the number of the request that was last cancelled.
+        ending: the error that replaces 57014 while the connection ends.
+        share: how many more statements may start before other connections have their turn.
+        keeps_settings: whether the last statement cannot have changed settings or other session state.
+        is_in_pool: whether the caller runs within `offload`.
     """
 
-    def __init__(self, session: Session) -> None:
-        self._session = session
-        self._probation: dict[int, int] = {}
-        """The quick runs that a statement still needs, by the identity of its plan."""
-        self._measured = 0
-        self._controls: set[str] = set()
-        self._run_directly: Callable[[str, Parameters], Answer] = session.run
-        self.run: Callable[[str, Parameters], Answer] = session.run
+    def __init__(self, session: Session, service: "SqlService") -> None:
+        self.session = session
+        self.request, self.cancelled, self.share = 0, -1, SHARE
+        self.ending: Error | None = None
+        self.keeps_settings = self.is_in_pool = False
+        self._service, self._budget = service, service.loop_budget
+        self._task = Task(session.cancellation, is_sending=session.streams.may_pause)
+        self._plans, self._locks, self._forecast = session.plans, session.coordination, session.forecast
+        self._run: Callable[..., Answer] = session.run
+        self._utilities: dict[str, bool] = {}
+        """Recent utility statements that may run in the loop, and whether each ends a transaction's work."""
+
+    def run(
+        self, sql: str, parameters: Parameters, is_small: bool, finish: Callable[[Answer, Any], T], argument: object
+    ) -> T:
+        """Run a statement, and call ``finish(answer, argument)`` in the same thread.
+
+        `is_small` tells whether the parameters are.
+        """
+        self.share -= 1
+        if self.share < 0 or self.cancelled == self.request or self._locks.verifies:
+            self.admit()
+        run, planned = self._run, self._plans.planned.get(sql)
+        if planned is None and sql not in self._utilities:
+            planned = self._plans.of_known_shape(sql)
         self.keeps_settings = False
-
-    def for_statement(self, sql: str, parameters: Parameters, is_small: bool = True) -> Executor:
-        """Choose the executor for the next call of `run`. `is_small` tells whether the parameters are."""
-        self.run, self.keeps_settings, session = self._run_directly, False, self._session
-        if sql in self._controls:
-            return self.for_commit()
-        planned = session.known_plan(sql)
         if planned is None:
-            if len(sql) > _MAX_CONTROL_LENGTH or first_word(sql) not in _TRANSACTION_CONTROL:
-                return "pool"
-            if len(self._controls) < _KEPT_CONTROLS:
-                self._controls.add(sql)
-            return self.for_commit()
-        is_short = session.forecast.is_short_plan(planned, None)
-        if not (is_small and (is_short or session.forecast.is_short_plan(planned, None, index_reads=True))):
-            return "pool"
-        if parameters and not planned.stays_short(parameters):
-            return "pool"
-        self.keeps_settings = True
-        if is_short:
-            return "loop"
-        self._measured, self.run = id(planned.statement), self._run_measured
-        return "loop" if self._probation.get(self._measured) == 0 else "pool"
+            ends_work = self._utilities.get(sql)
+            if ends_work is None:
+                ends_work = self._classify(sql)
+            if ends_work is not None and (self._forecast.commits_soon if ends_work else self._forecast.is_at_hand):
+                return finish(run(sql, parameters, planned), argument)
+        elif is_small and self._forecast.never_blocks(planned):
+            if planned.is_short:
+                if not parameters or planned.stays_short(parameters):
+                    self.keeps_settings = True
+                    return finish(run(sql, parameters, planned), argument)
+            elif self._forecast.may_restart(planned, parameters):
+                self.keeps_settings = True
+                if (answer := self._budget.run_in_loop(run, sql, parameters, planned)) is not None:
+                    return finish(answer, argument)
+                run = partial(self._budget.run_in_pool, run)
+        may_wait = planned is None and first_word(sql) in WAITS_FOR_NODES
+        return self.offload_statement(lambda: finish(run(sql, parameters, planned), argument), may_wait=may_wait)
 
-    def for_commit(self) -> Executor:
-        """Choose the event loop for a small commit that does not flush the disk itself."""
-        return "loop" if self._session.forecast.commits_soon else "pool"
+    def _classify(self, sql: str) -> bool | None:
+        """Add a utility statement to `_utilities` and return its entry. Return None if it has to run in the pool."""
+        word = first_word(sql) if len(sql) <= _MAX_UTILITY_LENGTH else ""
+        if word not in _ENDS_WORK and word not in _CHANGES_SESSION:
+            return None
+        if word == "SET" and first_keywords(sql)[-1] == "CONSTRAINTS":
+            return None
+        if len(self._utilities) >= _KEPT_UTILITIES:
+            self._utilities.clear()
+        return self._utilities.setdefault(sql, word in _ENDS_WORK)
 
-    def _run_measured(self, sql: str, parameters: Parameters) -> Answer:
-        self.run = self._run_directly
-        probation, key = self._probation, self._measured
-        if len(probation) > KEPT_STATEMENTS:
-            probation.clear()
-        needed, probation[key] = probation.get(key, 1), PROBATION_RUNS
-        # CPU time needs system calls. Wall time includes other threads, so a slight excess has a short probation.
-        clock = thread_time if needed else perf_counter
-        start = clock()
-        answer = self._session.run(sql, parameters)
-        seconds = clock() - start
-        if seconds < QUICK_S:
-            probation[key] = needed and needed - 1
-        elif not needed:
-            probation[key] = min(PROBATION_RUNS, int(seconds / QUICK_S) * 4)
-        return answer
+    def commit(self) -> None:
+        """Commit the open transaction."""
+        if self._forecast.commits_soon:
+            self.session.commit()
+        else:
+            self.offload_statement(self.session.commit)
+
+    def admit(self) -> None:
+        """Take the steps that precede a statement. An error fails the open transaction."""
+        if self.share < 0:
+            self.share = SHARE
+            fibers.sleep(0)
+        self._check_not_cancelled()
+        locks = self._locks
+        if locks.verifies:  # a session must not act as the holder of an advisory lock that it may have lost
+            locks.begin_statement()
+            try:
+                locks.confirm_advisory_locks()
+            except Error:
+                self.ending = self.ending or locks.ended_by
+                self.session.block.fail()
+                raise
+
+    def _check_not_cancelled(self) -> None:
+        if self.cancelled == self.request:
+            self.session.block.fail()
+            raise not_begun()
+
+    def offload_statement(self, work: Callable[[], T], *, may_wait: bool = False) -> T:
+        """Like `offload`, but the work does not begin if its request is cancelled while it waits for a thread."""
+
+        def begin() -> T:
+            self._check_not_cancelled()
+            return work()
+
+        return self.offload(begin, may_wait=may_wait)
+
+    def offload(self, work: Callable[[], T], *, may_wait: bool = False) -> T:
+        """Call `work` in the bounded pool. Work that `may_wait` for other nodes gets a thread outside that bound."""
+        if self.is_in_pool:
+            return work()
+        service, call, commit_id = self._service, Call(), commit_ids.current.get()
+
+        def execute() -> None:
+            commit_ids.current.set(commit_id)
+            try:
+                call.settle((work() if may_wait else service.time_slices.run(self._task, work),))
+            except BaseException as error:  # noqa: BLE001 - the fiber raises it
+                call.settle([error])
+
+        self.is_in_pool = True
+        service.run_later(execute, may_wait=may_wait)
+        call.wait()
+        self.is_in_pool = False
+        if isinstance(call.result, list):
+            raise call.result.pop()  # its traceback refers to the call, which would make a cycle
+        return cast(tuple[T], call.result)[0]
+
+
+def not_begun() -> Error:
+    """The error for a request that was cancelled before it began."""
+    return OperationalError("the statement was cancelled before it began", sqlstate=states.QUERY_CANCELED)

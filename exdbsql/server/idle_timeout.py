@@ -17,19 +17,26 @@ SETTING: Final = "idle_in_transaction_session_timeout"
 
 
 class IdleTimeout:
-    """Calls `terminate` if a transaction stays open for too long between `start` and `stop`."""
+    """Calls `terminate` if a transaction stays open for too long between `start` and `stop`.
 
-    def __init__(self, terminate: Callable[[Error], None]) -> None:
-        self._terminate = terminate
+    Attributes:
+        unlimited_for: settings that have no timeout. `start` has no effect while they apply.
+    """
+
+    def __init__(self, session: Session, terminate: Callable[[Error], None]) -> None:
+        self._session, self._terminate = session, terminate
         self._settings: Values | None = None
         self._limit_s = 0.0
+        self.unlimited_for: Values | None = None
         self.timer: asyncio.TimerHandle | None = None
 
-    def start(self, session: Session) -> None:
+    def start(self) -> None:
         """Call when a request has ended. A session in the middle of a COPY is not idle."""
+        session = self._session
         if session.settings.values is not self._settings:
             self._settings = session.settings.values
             self._limit_s = milliseconds(session.settings.get(SETTING)) / 1000
+            self.unlimited_for = None if self._limit_s else self._settings
         if self._limit_s and session.transaction_state != IDLE and session.copying is None:
             self.timer = asyncio.get_running_loop().call_later(self._limit_s, self._expire)
 

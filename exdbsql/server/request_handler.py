@@ -1,11 +1,12 @@
 """Executes the requests of one connection and builds the replies. This module does no I/O.
 
-The handler owns a database session and its partly read results. Pool threads and event loop fibers call it, one at a
-time.
+The handler owns a database session and its partly read results. The connection's fiber calls it, and it passes long
+requests to the pool (:mod:`.executors`).
 """
 
 import itertools
 from collections.abc import Mapping
+from functools import partial
 from time import thread_time
 from typing import Any, Final
 
@@ -24,38 +25,35 @@ from exdbsql.schema.errors import Error, InternalError, OperationalError, Protoc
 from exdbsql.schema.model.dictionary import dictionary_to_wire
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
-from exdbsql.server.executors import QUICK_S, Executor, ExecutorPolicy
+from exdbsql.server.executors import Executor
+from exdbsql.server.loop_budget import QUICK_S
 from exdbsql.session.forecast import FEW_BYTES
-from exdbsql.session.session import Session
 
 Request = tuple[int, str, list[Any], int]
 """Request ID, operation, arguments and length in bytes."""
 
 MAX_OPEN_RESULTS: Final = 100
 MAX_PAGE_ROWS: Final = 100_000
+_ALWAYS_QUICK: Final = frozenset({"rollback", "autocommit", "close", "fail"})
 
 
 class RequestHandler:
     """Executes the requests of one client.
 
     Args:
-        session: the database session.
+        executor: runs the work of the database session.
         frame_limit: the maximum frame size in bytes.
         names: the prefix of its commit IDs, or None without a cluster.
         replication: the node's replication, or None without a cluster.
-
-    Attributes:
-        ending: the reason for the shutdown, or None while the service runs.
     """
 
     def __init__(
-        self, session: Session, frame_limit: int, names: bytes | None = None, replication: Replication | None = None
+        self, executor: Executor, frame_limit: int, names: bytes | None = None, replication: Replication | None = None
     ) -> None:
-        self.session = session
-        self.ending: Error | None = None
+        self.session, self._executor = executor.session, executor
+        self.has_ended = False
         self.has_records = True
         """Whether the client can decode row values. Otherwise it gets their text."""
-        self._policy = ExecutorPolicy(session)
         self._names = names
         self._replication = replication
         self._number = commit_ids.new_session_number()
@@ -75,34 +73,14 @@ class RequestHandler:
         self._copy_in: CopyIn | None = None
         self._copy_out: CopyOut | None = None
 
-    def executor_for(self, request: Request) -> Executor:
-        """Choose the event loop for a short request, and a separate thread for a call that may wait for other nodes."""
-        _, operation, arguments, length = request
-        match operation:
-            case "execute" | "execute+":
-                return self._policy.for_statement(arguments[0], arguments[1], length <= FEW_BYTES)
-            case "commit":
-                return self._policy.for_commit()
-            case "begin" | "rollback" | "autocommit" | "close" | "fail":
-                return "loop"
-            case "next" if arguments[0] == self._quick_result and abs(arguments[1]) <= messages.PAGE_ROWS:
-                return "loop"
-            case "call":
-                return "thread"
-        return "pool"
-
-    def is_statement(self, request: Request) -> bool:
-        """Whether cancelling the request fails the open transaction."""
-        return request[1] != "next"
-
     def outlives_client(self, request: Request) -> bool:
         """Whether the request is a commit, whose outcome a lost client may ask another node for."""
         return request[1].endswith(("commit", NAMED))
 
     def reply(self, request: Request) -> bytes:
         """Execute one request. An error becomes a reply."""
-        request_id, operation, arguments, _ = request
-        names = self._bound or self._names
+        request_id, operation, arguments, length = request
+        executor, names = self._executor, self._bound or self._names
         try:
             if operation[-1] == NAMED:
                 operation = operation[:-1]
@@ -110,32 +88,53 @@ class RequestHandler:
                     return self._frame(request_id, NOT_LOGGED, self._is_in_cluster)
                 assert self._alone is not None
                 names = self._alone[0]
-            if names:
-                commit_ids.current.set(commit_ids.name_of(names, request_id))
+            commit_ids.current.set(commit_ids.name_of(names, request_id) if names else None)
             if operation == "execute":
-                return self._execute(request_id, arguments)
+                return executor.run(arguments[0], arguments[1], length <= FEW_BYTES, self._statement_reply, request)
+            if operation != "next":
+                executor.share -= 1
+                executor.admit()
             if operation == "begin":
                 self.session.run("BEGIN")
                 return b""
-            return self._frame(request_id, OK, self._carry_out(operation, arguments))
+            if self._is_quick(operation, arguments):
+                return self._operation_reply(request_id, operation, arguments)
+            work = partial(self._operation_reply, request_id, operation, arguments)
+            if operation == "next":  # cancelling it must not fail the transaction
+                return executor.offload(work)
+            return executor.offload_statement(work, may_wait=operation == "call")
         except Error as error:
-            if self.ending is not None and error.sqlstate == states.QUERY_CANCELED:
-                error = self.ending
-            return self._frame(request_id, FAILED, messages.error_to_wire(error))
+            if executor.ending is not None and error.sqlstate == states.QUERY_CANCELED:
+                error = executor.ending
+            return self._failure(request, error)
         except Exception as error:  # noqa: BLE001 - a bug in one request must not take the client's connection down
-            bug = InternalError(f"internal error in exdbsql: {type(error).__name__}: {error}")
-            return self._frame(request_id, FAILED, messages.error_to_wire(bug))
+            return self._failure(request, InternalError(f"internal error in exdbsql: {type(error).__name__}: {error}"))
 
-    def _execute(self, request_id: int, arguments: list[Any]) -> bytes:
-        """Run a statement. The reply is compact if the client accepts that and there is nothing else to report."""
-        sql, parameters, page_rows = arguments
-        session, policy = self.session, self._policy
-        shape, rows, count, _ = answer = policy.run(sql, parameters)
+    def _failure(self, request: Request, error: Error) -> bytes:
+        try:
+            return self.refuse(request, error)
+        except Error as too_long:
+            return self.refuse(request, too_long)
+
+    def _is_quick(self, operation: str, arguments: list[Any]) -> bool:
+        if operation == "commit":
+            return self.session.forecast.commits_soon
+        if operation == "next":
+            return bool(arguments[0] == self._quick_result and abs(arguments[1]) <= messages.PAGE_ROWS)
+        return operation in _ALWAYS_QUICK
+
+    def _operation_reply(self, request_id: int, operation: str, arguments: list[Any]) -> bytes:
+        return self._frame(request_id, OK, self._carry_out(operation, arguments))
+
+    def _statement_reply(self, answer: Answer, request: Request) -> bytes:
+        """The reply is compact if the client accepts that and there is nothing else to report."""
+        request_id, page_rows, session = request[0], request[2][2], self.session
+        shape, rows, count, _ = answer
         limit = self._frame_limit // 2
         if (
             page_rows <= -MIN_ROWS
             and (rows is None or (len(rows) == count and (count < 2 or (count < MIN_ROWS and rows_fit(rows, limit)))))
-            and (policy.keeps_settings or self._own_state() == self._told)
+            and (self._executor.keeps_settings or self._own_state() == self._told)
         ):
             if notices := session.take_notices():
                 self._notices = notices
@@ -163,7 +162,11 @@ class RequestHandler:
         if operation != "execute":
             rows = codec.unpack_rows(parameters) if operation == "executemany" else parameters
             parameters = rows[0] if rows else None
-        return self.session.is_logged(sql, parameters)
+        session = self.session
+        planned = session.known_plan(sql)
+        if planned is not None and session.forecast.never_blocks(planned):
+            return session.is_logged(sql, parameters)
+        return self._executor.offload_statement(partial(session.is_logged, sql, parameters))
 
     def refuse(self, request: Request, error: Error) -> bytes:
         """The reply to a request that is not carried out."""

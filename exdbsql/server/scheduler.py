@@ -1,254 +1,222 @@
-"""Schedules and cancels the requests of one connection, independently of the wire protocol.
+"""Serves the input of one connection in a fiber, independently of the wire protocol.
 
-1. Requests run in order, one at a time. Reading pauses if the client sends too fast, and requests pause if it does not
+1. Input is handled in order. Reading pauses if the client sends too fast, and the fiber pauses if the client does not
    read. Other clients are unaffected.
 2. Losing the connection cancels its statement and rolls back its transaction.
 3. Shutdown cancels the running request and rejects further requests for `GOODBYE_S`. Closing immediately would leave
    the outcome of a commit in transit unknown to the client.
 
-A protocol subclasses :class:`ScheduledConnection`. Its constructor sets `_handler`. It appends decoded requests
-to `_queue` and then calls `_run_next`. Requests are opaque to the scheduler, and replies are bytes.
+A protocol subclasses :class:`ScheduledConnection`. Its constructor sets `_handler`. It appends its input to `_queue`
+and then calls `_run_next`. The input is opaque to the scheduler, and replies are bytes. The handler passes long work
+to the pool through the connection's :class:`~exdbsql.server.executors.Executor`.
 """
 
 import asyncio
+import os
 from abc import ABC, abstractmethod
 from collections import deque
-from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
 
 from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.server.executors import Executor
+from exdbsql.server.executors import SHARE, Executor
 from exdbsql.server.idle_timeout import IdleTimeout
-from exdbsql.server.time_slices import Task
 from exdbsql.session.session import Session
 
 if TYPE_CHECKING:
     from exdbsql.server.service import SqlService
 
-Request = TypeVar("Request")
-Request_contra = TypeVar("Request_contra", contravariant=True)
+Input = TypeVar("Input")
+Input_contra = TypeVar("Input_contra", contravariant=True)
 
 QUEUE_LIMIT: Final = 64
 GOODBYE_S: Final = 0.1
 TERMINATE_S: Final = 2.0
 CANCEL_AGAIN_S: Final = 0.05
-SHARE: Final = 16
-"""The number of pipelined requests that one client may start before the loop serves the others."""
 
 
-class Handler(Protocol[Request_contra]):
-    """Executes the requests of one protocol in a session, without I/O.
+class Handler(Protocol[Input_contra]):
+    """Executes the requests of one protocol in a session.
 
     Attributes:
-        ending: the error that replaces 57014 during shutdown. The scheduler sets it.
+        has_ended: whether the connection must close after the last reply.
     """
 
     session: Session
-    ending: Error | None
+    has_ended: bool
 
-    def executor_for(self, request: Request_contra) -> Executor:
-        """Choose where the request runs. This is called in the event loop and must not block."""
+    def reply(self, received: Input_contra, /) -> bytes:
+        """Execute the input and return its reply. This runs in a fiber of the event loop."""
 
-    def reply(self, request: Request_contra) -> bytes:
-        """Execute the request and return its reply."""
-
-    def refuse(self, request: Request_contra, error: Error) -> bytes:
-        """Return the reply to a request that is not executed."""
-
-    def is_statement(self, request: Request_contra) -> bool:
-        """Whether cancelling the request fails the open transaction."""
-
-    def outlives_client(self, request: Request_contra) -> bool:
+    def outlives_client(self, received: Input_contra, /) -> bool:
         """Whether a dispatched request runs even if the client is lost, which may then ask for its outcome."""
 
     def close(self) -> None:
         """Roll back and close the session."""
 
 
-class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
+class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     """A client connection of any protocol. Methods run in the event loop's thread unless they state otherwise."""
 
     _transport: asyncio.Transport
-    _handler: Handler[Request]
-    _task: Task
+    _handler: Handler[Input]
 
-    def __init__(self, service: "SqlService") -> None:
+    def __init__(self, service: "SqlService", session: Session) -> None:
         assert service.fibers is not None
-        self._service = service
-        self._fibers = service.fibers
-        self._descriptor = -1
-        self._queue: deque[Request] = deque()
-        self._running: Request | None = None
-        self._is_running = self._is_serving = self._is_cancelled = self._is_closing = self._is_lost = False
+        self._service, self._fibers = service, service.fibers
+        self._session, self._executor = session, Executor(session, service)
+        self._cancellation, self._descriptor = session.cancellation, -1
+        self._queue: deque[Input] = deque()
+        self._running: Input | None = None
+        self._is_running = self._is_closing = self._is_lost = self._is_plain = self._writes_directly = False
         self._may_write = self._may_read = True
+        self._drained: Call | None = None
         self._farewell: Error | None = None
         self._cancel_again: asyncio.TimerHandle | None = None
-        self._idle_timeout = IdleTimeout(self._terminate)
+        self._idle_timeout = IdleTimeout(session, self._terminate)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Register the connection with the service."""
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
-        session = self._handler.session
-        self._task = Task(session.cancellation, is_sending=session.streams.may_pause)
         self._service.links.add(self)
         disconnect = partial(self._service.in_loop, self._end_by_command)
-        session.activity.serve(transport.get_extra_info("peername"), disconnect, self._cancel_by_command)
+        self._session.activity.serve(transport.get_extra_info("peername"), disconnect, self._cancel_by_command)
         self._descriptor = transport.get_extra_info("socket").fileno()
         receiver = transport if isinstance(transport, TlsTransport) else self
+        self._is_plain = receiver is self and os.name == "posix"
         self._service.selector.readers[self._descriptor] = receiver.data_received, transport
 
     @abstractmethod
     def _refuse(self, error: Error) -> None:
         """Report a fatal error and close the connection."""
 
-    def _write(self, data: bytes) -> None:
-        if not self._transport.is_closing():
-            self._transport.write(data)
+    @abstractmethod
+    def _refuse_queue(self, error: Error) -> None:
+        """Answer the queued input with the error of a shutdown."""
 
-    # --- scheduling --------------------------------------------------------------------------------------------------
+    # --- output ------------------------------------------------------------------------------------------------------
+
+    def _write(self, data: bytes) -> None:
+        """Write to the socket. The transport gets what the socket does not take, and all output until it has sent that."""
+        if self._writes_directly:
+            try:
+                sent = os.write(self._descriptor, data)
+            except OSError:  # the transport tries again, and handles the error
+                sent = 0
+            if sent == len(data):
+                return
+            data = data[sent:]
+        transport = self._transport
+        if transport.is_closing():
+            self._writes_directly = False
+        else:
+            transport.write(data)
+            self._writes_directly = self._is_plain and not (transport.get_write_buffer_size() or transport.is_closing())
+
+    def _send_part(self, data: bytes) -> None:
+        """Send a part of a reply, and suspend the fiber while the client does not read.
+
+        Raises:
+            Error: the connection ends.
+        """
+        self._write(data)
+        executor = self._executor
+        if not self._may_write and executor.ending is None:
+            self._drained = Call()
+            self._drained.wait()
+        if executor.ending is not None:
+            raise executor.ending
 
     def pause_writing(self) -> None:
-        """Start no requests while the client does not read."""
+        """Produce no output while the client does not read."""
         self._may_write = False
 
     def resume_writing(self) -> None:
         """Continue after `pause_writing`."""
         self._may_write = True
+        self._wake_sender()
         self._run_next()
 
+    def _wake_sender(self) -> None:
+        drained, self._drained = self._drained, None
+        if drained is not None:
+            drained.settle(None)
+
+    # --- scheduling --------------------------------------------------------------------------------------------------
+
     def _run_next(self) -> None:
-        """Start the queued requests, unless an earlier one is still running."""
-        if not (self._is_serving or self._is_running):
+        """Start a fiber for the queued input, unless the connection has one."""
+        if not self._is_running:
             if self._farewell is not None:
                 self._refuse_queue(self._farewell)
             elif self._queue or not self._may_read:
-                self._fibers.begin(self._serve, SHARE, self._handler.session.cancellation)
+                self._fibers.begin(self._serve, self._queue, self._cancellation)
         if self._queue and len(self._queue) >= QUEUE_LIMIT:
             self._may_read = False
             self._transport.pause_reading()
 
-    def _serve(self, share: int) -> None:
-        """Run at most `share` queued requests in this fiber."""
-        queue = self._queue
-        self._is_serving = True
+    def _serve(self, queue: deque[Input]) -> None:
+        """Answer the queued input in this fiber."""
+        handler, executor, idle_timeout = self._handler, self._executor, self._idle_timeout
+        self._is_running, executor.share = True, SHARE
         try:
-            while queue and self._may_write and not (self._is_closing or self._is_running):
-                if not share:
-                    self._fibers.loop.call_soon(self._serve_again)
-                    return
-                share -= 1
-                request = queue.popleft()
-                executor = self._handler.executor_for(request)
-                if self._idle_timeout.timer is not None:
-                    self._idle_timeout.stop()
-                self._running, self._is_running, self._is_cancelled = request, True, False
-                self._finished(self._execute(request) if executor == "loop" else self._offload(request, executor))
+            while queue and self._may_write and not self._is_closing and self._farewell is None:
+                if idle_timeout.timer is not None:
+                    idle_timeout.stop()
+                self._running = queue.popleft()
+                if reply := handler.reply(self._running):
+                    self._write(reply)
+                executor.request += 1
+                if handler.has_ended:
+                    self._close()
+                if idle_timeout.unlimited_for is not self._session.settings.values and not self._is_lost:
+                    idle_timeout.start()
         except (Exception, StatementCancelled):  # an internal error, which the fiber logs
             self.cut_off()
-            self._finished(b"")
+            self._served()
             raise
-        self._is_serving = False
-        if not self._may_read and len(queue) <= QUEUE_LIMIT // 2:
-            self._may_read = True
-            self._transport.resume_reading()
+        self._served()
 
-    def _serve_again(self) -> None:
-        self._is_serving = False
-        self._run_next()
-
-    def _offload(self, request: Request, executor: Executor) -> bytes:
-        """Suspend this fiber while a thread executes the request."""
-        call, work = Call(), partial(self._execute, request)
-
-        def execute() -> None:
-            try:
-                call.settle(work() if executor == "thread" else self._service.time_slices.run(self._task, work))
-            except Exception as error:  # noqa: BLE001 - the fiber raises it
-                call.settle(error)
-
-        self._service.run_later(execute, may_wait=executor == "thread")
-        call.wait()
-        if isinstance(call.result, Exception):
-            raise call.result
-        return cast(bytes, call.result)
-
-    def _execute(self, request: Request) -> bytes:
-        """Return the reply. Runs in a fiber or a pool thread."""
-        handler = self._handler
-        try:
-            if self._is_cancelled or (self._is_closing and not handler.outlives_client(request)):
-                if handler.is_statement(request):
-                    handler.session.block.fail()
-                raise _cancelled()
-            if handler.session.coordination.verifies:
-                self._confirm_advisory_locks(request)
-            return handler.reply(request)
-        except Error as error:  # also a reply that is too long
-            return handler.refuse(request, error)
-
-    def _confirm_advisory_locks(self, request: Request) -> None:
-        """A session must not act as the holder of a lock that it may have lost."""
-        handler, locks = self._handler, self._handler.session.coordination
-        locks.begin_statement()
-        try:
-            locks.confirm_advisory_locks()
-        except Error:
-            handler.ending = handler.ending or locks.ended_by
-            if handler.is_statement(request):
-                handler.session.block.fail()
-            raise
-
-    def _finished(self, reply: bytes) -> None:
-        """Send the reply."""
+    def _served(self) -> None:
+        """Called when the connection's fiber has no more work."""
         self._running, self._is_running = None, False
         if self._cancel_again is not None:
             self._stop_cancelling()
-        if self._transport.is_closing():
+        if self._is_lost:
             self._end_session()
-            return
-        self._transport.write(reply)
-        self._idle_timeout.start(self._handler.session)
-        if self._farewell is not None:
+        elif self._farewell is not None:
             self._say_goodbye(self._farewell)
+        elif not self._may_read and len(self._queue) <= QUEUE_LIMIT // 2:
+            self._may_read = True
+            self._transport.resume_reading()
 
     # --- cancellation ------------------------------------------------------------------------------------------------
 
-    def cancel(self, matches: Callable[[Request], bool]) -> None:
-        """Fail the first matching request with 57014, whether it is running or queued."""
-        if self._running is not None and matches(self._running):
-            self._is_cancelled = True
-            self._cancel_running()
-            return
-        for position, request in enumerate(self._queue):
-            if matches(request):
-                del self._queue[position]
-                self._write(self._handler.refuse(request, _cancelled()))
-                return
+    def _cancel(self, request: int) -> None:
+        """Fail a request with 57014 if it still runs. `request` is a value of `Executor.request`."""
+        if self._running is not None and self._executor.request == request:
+            self._executor.cancelled = request
+            self._interrupt()
 
     def _cancel_by_command(self) -> None:
         """``pg_cancel_backend``, in the thread of its caller. The event loop repeats it for the same request."""
-        request = self._running
+        if self._running is not None:
+            self._service.in_loop(self._cancel, self._executor.request)
+        self._session.cancel()
 
-        def repeat() -> None:
-            if request is not None and self._running is request:
-                self._is_cancelled = True
-                self._cancel_running()
-
-        self._service.in_loop(repeat)
-        self._handler.session.cancel()
-
-    def _cancel_running(self) -> None:
+    def _interrupt(self) -> None:
         """Cancel repeatedly until the request ends, because a statement is not cancellable in all of its phases."""
         self._stop_cancelling()
-        if self._is_running and self in self._service.links:
-            self._cancel_again = asyncio.get_running_loop().call_later(CANCEL_AGAIN_S, self._cancel_running)
-        self._handler.session.cancel()
+        executor = self._executor
+        if executor.cancelled == executor.request or executor.ending is not None:
+            if self._running is not None and self in self._service.links:
+                self._cancel_again = asyncio.get_running_loop().call_later(CANCEL_AGAIN_S, self._interrupt)
+            self._session.cancel()
 
     def _stop_cancelling(self) -> None:
         if self._cancel_again is not None:
@@ -260,12 +228,25 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
     def connection_lost(self, error: Exception | None) -> None:
         """Cancel the running request, and close the session after it."""
         self._is_closing = self._is_lost = True
+        self._writes_directly = False
         self._queue.clear()
         self._idle_timeout.stop()
         self._service.selector.readers.pop(self._descriptor, None)
-        self._cancel_running()
+        executor = self._executor
+        executor.ending = executor.ending or OperationalError(
+            "connection to client lost", sqlstate=states.CONNECTION_FAILURE
+        )
+        if self._running is not None and not self._handler.outlives_client(self._running):
+            executor.cancelled = executor.request
+        self._interrupt()
+        self._wake_sender()
         if not self._is_running:
             self._end_session()
+
+    def _close(self) -> None:
+        """Take no more input, and close when the output has been sent."""
+        self._is_closing, self._writes_directly = True, False
+        self._transport.close()
 
     def _terminate(self, error: Error) -> None:
         """Report a fatal error, and close without waiting for the client to read."""
@@ -285,8 +266,9 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
 
     def end(self, error: Error) -> None:
         """Begin the shutdown (rule 3)."""
-        self._farewell = self._handler.ending = error
-        self._cancel_running()
+        self._farewell = self._executor.ending = error
+        self._interrupt()
+        self._wake_sender()
         if not self._is_running:
             self._say_goodbye(error)
 
@@ -298,21 +280,14 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
 
     def _say_goodbye(self, error: Error) -> None:
         self._refuse_queue(error)
-        asyncio.get_running_loop().call_later(GOODBYE_S, self._transport.close)
-
-    def _refuse_queue(self, error: Error) -> None:
-        while self._queue:
-            self._write(self._handler.refuse(self._queue.popleft(), error))
+        asyncio.get_running_loop().call_later(GOODBYE_S, self._close)
 
     def cut_off(self) -> None:
         """Drop the connection after the shutdown timeout, for example while a commit has no outcome."""
+        self._writes_directly = False
         if not self._is_lost:  # asyncio cannot abort a transport that has closed after it drained its buffer
             self._transport.abort()
 
     def let_go(self) -> None:
         """Close the session. This needs neither the event loop nor the pool."""
         self._handler.close()
-
-
-def _cancelled() -> Error:
-    return OperationalError("the statement was cancelled before it began", sqlstate=states.QUERY_CANCELED)

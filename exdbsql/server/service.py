@@ -1,6 +1,6 @@
 """The SQL service: one event loop for all clients, and a bounded thread pool for statements.
 
-1. Short requests (:meth:`Handler.executor_for`) run in the loop, because a thread switch would cost more than the
+1. Short requests (:mod:`exdbsql.server.executors`) run in the loop, because a thread switch would cost more than the
    work. They run as fibers (:mod:`exdbsql.cluster.threads.fibers`), so a waiting commit does not block the loop. Other
    requests run in the pool, which never uses a socket. They take turns (:mod:`exdbsql.server.time_slices`).
 2. An idle client costs a socket and a few objects (:mod:`exdbsql.server.client_connection`).
@@ -33,6 +33,7 @@ from exdbsql.protocol import messages
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.login import Login
+from exdbsql.server.loop_budget import LoopBudget
 from exdbsql.server.scheduler import ScheduledConnection
 from exdbsql.server.time_slices import TimeSlicer
 from exdbsql.session.session import Session
@@ -78,6 +79,7 @@ class SqlService:
         self.statements = Workers(workers, "exdbsql-statement")
         self.time_slices = TimeSlicer(self.statements)
         self.calls = Workers(max_connections + RESERVED_CONNECTIONS, "exdbsql-call")
+        self.loop_budget = LoopBudget(partial(self.run_later, may_wait=True))
         self.links: set[ScheduledConnection[Any]] = set()
         self.logins: set[Refusable] = set()
         self.authenticator = Authenticator(auth or AuthPolicy(), lambda: database.engine.dictionary.access)

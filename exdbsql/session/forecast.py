@@ -33,26 +33,38 @@ class Forecast:
         self._database, self._block, self._plans, self._consistency = database, block, plans, consistency
 
     def is_short(self, sql: str, parameters: Parameters = None) -> bool:
-        """`is_short_plan` for a cached text."""
-        return self.is_short_plan(self._plans.planned.get(sql), parameters)
-
-    def is_short_plan(
-        self, planned: PlannedStatement | None, parameters: Parameters, *, index_reads: bool = False
-    ) -> bool:
-        """Whether the statement may run in a fiber of an event loop: it is brief, and all its waits yield.
-
-        With `index_reads`, this includes queries whose duration depends on the size of one index range.
-        """
-        block = self._block
+        """Whether a cached text may run in a fiber of an event loop: it is brief, and all its waits yield."""
+        planned = self._plans.planned.get(sql)
         return (
             planned is not None
-            and planned.dictionary is self._plans.catalog.dictionary
-            and (planned.statement.is_index_read.get() is True if index_reads else planned.is_short)
-            and replays_soon(block.transaction)
-            and not (planned.writes and self._write_blocks(planned))
-            and self._database.is_at_hand
+            and planned.is_short
+            and self.never_blocks(planned)
             and (parameters is None or (room_behind((parameters,), FEW_BYTES) >= 0 and planned.stays_short(parameters)))
         )
+
+    def never_blocks(self, planned: PlannedStatement) -> bool:
+        """Whether the steps before and after a plan's run are brief now, and all their waits yield."""
+        transaction = self._block.transaction
+        return (
+            planned.dictionary is self._plans.catalog.dictionary
+            and (transaction is None or replays_soon(transaction))
+            and not (planned.writes and self._write_blocks(planned))
+            and self._database.is_at_hand
+        )
+
+    @staticmethod
+    def may_restart(planned: PlannedStatement, parameters: Parameters) -> bool:
+        """Whether a plan is a query that never blocks, and that `Overrun` may interrupt."""
+        return (
+            not planned.writes
+            and planned.statement.is_index_read.get() is True
+            and (not parameters or planned.stays_short(parameters))
+        )
+
+    @property
+    def is_at_hand(self) -> bool:
+        """Whether a statement that touches no rows can run without blocking."""
+        return self._database.is_at_hand
 
     def _write_blocks(self, planned: PlannedStatement) -> bool:
         """Whether a write waits for early data or sequence values, or flushes the disk in this thread."""

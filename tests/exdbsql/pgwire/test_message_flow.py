@@ -314,6 +314,7 @@ def test_flow(pg, name):
         (STARTUP + b"Q\x7f\xff\xff\xff", "E:08P01"),
         (STARTUP + b"Q\0\0\0\3", "E:08P01"),
         (STARTUP + message("Q", b"SELECT 1"), "E:08P01"),
+        *((STARTUP + message(kind, b"x"), "E:08P01") for kind in "PDECS"),
         (STARTUP + message("B", b"\0\0\0\0\0\1\0\0\0\x09x\0\0"), "E:08P01"),
     ],
 )
@@ -353,7 +354,7 @@ def decoded(parts):
     reader, messages = frontend.MessageReader(1000), []
     try:
         for part in parts:
-            messages.extend(reader.feed(part))
+            messages.extend((kind, body) for kind, body, _ in reader.feed(part))
     except ProtocolError as error:
         messages.append(error.message)
     return messages

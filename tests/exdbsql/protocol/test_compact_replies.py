@@ -1,6 +1,7 @@
 """Compact replies, and the BEGIN that has no reply."""
 
 from contextlib import suppress
+from unittest import mock
 
 import pytest
 
@@ -8,18 +9,21 @@ import exdbsql
 from exdbsql.protocol.messages import COMPACT, PAGE_ROWS
 from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.schema.types import codec
+from exdbsql.server.executors import Executor
 from exdbsql.server.request_handler import RequestHandler
 from waiting import eventually
 
 
 def ask(handler, operation, *arguments):
-    request = (1, operation, list(arguments), 100)
-    return handler.executor_for(request), handler.reply(request)[4:]
+    executor = handler._executor
+    with mock.patch.object(executor, "offload", wraps=executor.offload) as offload:
+        body = handler.reply((1, operation, list(arguments), 100))[4:]
+    return "pool" if offload.called else "loop", body
 
 
 @pytest.fixture
-def handler(database):
-    return RequestHandler(database.open_session(), 8 << 20)
+def handler(service):
+    return RequestHandler(Executor(service.database.open_session(), service), 8 << 20)
 
 
 @pytest.fixture

@@ -10,32 +10,39 @@ import pytest
 
 import exdbsql
 from exdbsql.cluster.threads.fibers import Fibers, offload
+from exdbsql.common.address import Address
 from exdbsql.common.cancellation import StatementCancelled
-from exdbsql.server import executors
-from exdbsql.server.executors import PROBATION_RUNS, ExecutorPolicy
+from exdbsql.schema.base.preemption import is_scheduled, preempted
+from exdbsql.server import loop_budget
+from exdbsql.server.executors import Executor
+from exdbsql.server.loop_budget import PROBATION_RUNS
 from exdbsql.server.request_handler import RequestHandler
+from exdbsql.server.service import SqlService
 from waiting import eventually
 
 RANGE = "SELECT name FROM t WHERE id > 5 ORDER BY name LIMIT 3"
 
 
-def runner(session):
-    policy = ExecutorPolicy(session)
+def runner(service):
+    """A function that runs a statement in a new session, and tells where it ended."""
+    executor = Executor(service.database.open_session(), service)
+
+    def finish(answer, _):
+        run.rows = answer[1]
+        return "pool" if is_scheduled() else "loop"
 
     def run(sql, times=1):
-        for _ in range(times):
-            executor = policy.for_statement(sql, None)
-            policy.run(sql, None)
-        return executor
+        return [executor.run(sql, None, True, finish, None) for _ in range(times)][-1]
 
+    run.executor, run.session = executor, executor.session
     return run
 
 
 @pytest.fixture
-def run(database, monkeypatch):
-    monkeypatch.setattr(executors, "thread_time", float)
-    monkeypatch.setattr(executors, "perf_counter", float)
-    return runner(database.open_session())
+def run(service, monkeypatch):
+    monkeypatch.setattr(loop_budget, "thread_time", float)
+    monkeypatch.setattr(loop_budget, "perf_counter", float)
+    return runner(service)
 
 
 @pytest.mark.parametrize(
@@ -63,20 +70,49 @@ def test_texts_that_differ_in_literals_share_the_choice(run, database):
     assert database.open_session().execute("SELECT id FROM t ORDER BY id").rows == [(0,), (1,), (2,)]
 
 
-def test_choosing_for_an_invalid_text_leaves_the_transaction_open(database):
-    session = database.open_session()
-    session.run("SELECT 1")
-    assert ExecutorPolicy(session).for_statement("SELECT 'open", None) == "pool"
-    assert session.transaction_state == "open"
+def test_sessions_share_the_history_of_a_plan(run, service):
+    run(RANGE, 2)
+    assert runner(service)(RANGE) == "loop"
 
 
-def test_a_slow_index_read_returns_to_the_pool(run, monkeypatch):
+def test_savepoints_and_settings_stay_in_the_loop(run):
+    quick = ["BEGIN", "SAVEPOINT a", "SET LOCAL application_name = 'x'", "RELEASE a", "RESET ALL"]
+    assert set(map(run, quick)) == {"loop"}
+    assert run("SET CONSTRAINTS ALL IMMEDIATE") == "pool"
+
+
+def test_a_slow_query_returns_to_the_pool(run, monkeypatch):
     run(RANGE, 3)
-    monkeypatch.setattr(executors, "perf_counter", itertools.count().__next__)
+    monkeypatch.setattr(loop_budget, "perf_counter", itertools.count().__next__)
+    monkeypatch.setattr(loop_budget, "_is_overdue", lambda start: False)
     assert run(RANGE) == "loop"
-    monkeypatch.setattr(executors, "perf_counter", float)
+    monkeypatch.setattr(loop_budget, "perf_counter", float)
     assert run(RANGE, PROBATION_RUNS) == "pool"
     assert run(RANGE) == "loop"
+
+
+@pytest.mark.parametrize("in_transaction", [False, True])
+def test_a_query_that_turns_out_long_starts_again_in_the_pool(run, monkeypatch, in_transaction):
+    sql = "SELECT count(*) FROM t WHERE id > 0 AND md5(name) <> ''"
+    run("INSERT INTO t (id, name) SELECT generate_series(1, 50), 'a'")
+    run("COMMIT")
+    assert run(sql, 3) == "loop"
+    if in_transaction:
+        run("INSERT INTO t (id, name) VALUES (51, 'a')")
+    else:
+        run("COMMIT")
+        run.session.autocommit = True
+    run_statement = run.executor._run
+
+    def run_late(*arguments):
+        if not is_scheduled():
+            eventually(lambda: threading.get_ident() in preempted)
+        return run_statement(*arguments)
+
+    monkeypatch.setattr(loop_budget, "_is_overdue", lambda start: True)
+    monkeypatch.setattr(run.executor, "_run", run_late)
+    assert (run(sql), run.rows) == ("pool", [(50 + in_transaction,)])
+    assert run.session.transaction_state == ("open" if in_transaction else "idle")
 
 
 @pytest.mark.parametrize("level", ["REPEATABLE READ", "READ COMMITTED"])
@@ -89,12 +125,17 @@ def test_only_a_small_transaction_commits_in_the_loop(run, level):
 
 def test_a_durable_commit_stays_in_the_loop(tmp_path):
     with exdbsql.connect(tmp_path / "data") as con:
-        con.autocommit = True
-        run = runner(con.session)
-        run("CREATE TABLE t (id integer PRIMARY KEY, n integer)")
-        run("INSERT INTO t VALUES (1, 1)")
-        update = "UPDATE t SET n = n + 1 WHERE id = 1"
-        assert [run(update, 3), run("BEGIN"), run(update), run("COMMIT")] == ["loop"] * 4
+        service = SqlService(con.session._database, Address("127.0.0.1", 0))
+        service.start()
+        try:
+            run = runner(service)
+            run.session.autocommit = True
+            run("CREATE TABLE t (id integer PRIMARY KEY, n integer)")
+            run("INSERT INTO t VALUES (1, 1)")
+            update = "UPDATE t SET n = n + 1 WHERE id = 1"
+            assert [run(update, 3), run("BEGIN"), run(update), run("COMMIT")] == ["loop"] * 4
+        finally:
+            service.stop()
 
 
 def test_an_offloaded_call_leaves_the_loop_free():

@@ -2,8 +2,8 @@
 
 import gc
 import tracemalloc
-from collections import deque
 from contextlib import contextmanager
+from unittest.mock import Mock
 
 import pytest
 
@@ -12,10 +12,12 @@ from exdbsql.commands import cache_budget
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.monitoring import statements
-from exdbsql.pgwire import frontend
+from exdbsql.pgwire.backend import message
 from exdbsql.pgwire.handler import MessageHandler
+from exdbsql.pgwire.output import Output
 from exdbsql.schema.base import caches
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.server.executors import Executor
 from exdbsql.session import held_state, memory_budget
 
 MB = 2**20
@@ -152,17 +154,20 @@ def test_a_session_cannot_hoard_on_a_full_node(database, session, script):
     run(100, 50)
 
 
-@pytest.mark.parametrize("kind", [frontend.PARSE, frontend.BIND])
+@pytest.mark.parametrize("kind", ["statements", "portals"])
 def test_named_statements_and_portals_cannot_hoard_on_a_full_node(database, session, kind):
-    handler = MessageHandler(session)
+    executor = Executor(session, Mock())
+    executor.is_in_pool = True
+    handler = MessageHandler(executor, Output(session, Mock()), MB)
     session.run("BEGIN")
     database.engine.allowed_growth = MB
-    request = deque([(frontend.PARSE, b"", b"SELECT $1", ())])
+    data, long = message(b"P", b"\0SELECT $1\0\0\0"), LONG[:5000].encode()
     for n in range(10):
-        name, long = b"n%d" % n, LONG[:5000].encode()
-        fields = (b"SELECT '%s'" % long, ()) if kind == frontend.PARSE else (b"", b"", [long], b"")
-        request.append((kind, name, *fields))
-    assert b"C53200\0" in handler.reply(request)
+        if kind == "statements":
+            data += message(b"P", b"n%d\0SELECT '%s'\0\0\0" % (n, long))
+        else:
+            data += message(b"B", b"n%d\0\0\0\0\0\1%s%s\0\0" % (n, len(long).to_bytes(4), long))
+    assert b"C53200\0" in b"".join(handler.reply(bytes([byte])) for byte in data)
     assert 0 < len(session.prepared) + len(session.block.cursors) < 5
 
 

@@ -1,0 +1,193 @@
+"""The messages of the extended protocol that manage statements and portals: Parse, Bind, Describe and Close."""
+
+from functools import partial
+
+from exdbsql.commands.definition_use import uses_definitions
+from exdbsql.common.binary_values import decode_text
+from exdbsql.common.result import Shape
+from exdbsql.pgwire import backend, frontend
+from exdbsql.pgwire.implicit_blocks import ENDS_TRANSACTION
+from exdbsql.pgwire.output import Output, remember
+from exdbsql.pgwire.portals import BoundCursor, Portal, portal_of
+from exdbsql.pgwire.statements import DESCRIBED_LATE, NamedStatement, ParsedStatement, Statement, from_sql
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.values.date_style import DEFAULT
+from exdbsql.server.executors import Executor
+from exdbsql.session.forecast import FEW_BYTES
+from exdbsql.session.plans import SHORT_TEXT
+
+
+class ExtendedProtocol:
+    """The statements and portals of one connection. Each message's method takes the message's body.
+
+    Attributes:
+        statement: the unnamed statement.
+        portal: the unnamed portal.
+    """
+
+    def __init__(self, executor: Executor, output: Output) -> None:
+        self.statement: ParsedStatement | None = None
+        self.portal: Portal | None = None
+        self._executor, self._session, self._output = executor, executor.session, output
+        self._parsed: dict[tuple[bytes, tuple[int, ...], str], ParsedStatement] = {}
+        self._session.activity.statement_views.unnamed_portal = self._unnamed_portal_text
+
+    def parse(self, body: bytes) -> None:
+        """Parse."""
+        name, sql, oids = frontend.parse(body)
+        session, output = self._session, self._output
+        if not name:
+            self.statement = None
+        statement = self._parsed.get((sql, oids, output.encoding))
+        if session.consistency.catches_up:
+            self._catch_up(decode_text(sql, output.encoding) if statement is None else statement.text)
+        if statement is not None and statement.plan is not None:
+            session.pipeline.lock_weakly(statement.plan.table_locks)  # the description must hold until it has run
+        if statement is None or not statement.is_current(session):
+            statement = self._new_statement(decode_text(sql, output.encoding), oids)
+            if len(sql) <= SHORT_TEXT:
+                remember(self._parsed, (sql, oids, output.encoding), statement)
+        if session.block.failed:
+            self._check_runs_after_error(statement)
+        if name:
+            self._add_named(name, statement, len(sql))
+        else:
+            self.statement = statement
+        if session.notices:
+            output.add_notices()
+        output.buffer += backend.PARSE_COMPLETE
+
+    def _new_statement(self, sql: str, oids: tuple[int, ...]) -> ParsedStatement:
+        """Only a text that needs planning leaves the event loop."""
+        session = self._session
+        known = None if any(oids) or len(sql) > SHORT_TEXT else session.known_plan(sql)
+        if known is not None and session.forecast.never_blocks(known):
+            return ParsedStatement(session, sql, oids)
+        return self._executor.offload_statement(partial(ParsedStatement, session, sql, oids))
+
+    def _add_named(self, name: bytes, statement: ParsedStatement, size: int) -> None:
+        session, key = self._session, decode_text(name, self._output.encoding)
+        if key in session.prepared:
+            raise ProgrammingError(
+                f'prepared statement "{key}" already exists', sqlstate=states.DUPLICATE_PREPARED_STATEMENT
+            )
+        if statement.word not in ENDS_TRANSACTION:
+            session.check_held(len(name) + size)
+        session.prepared[key] = NamedStatement(
+            key, (), statement.text, statement, source=statement.source, parameter_types=statement.type_names
+        )
+
+    def bind(self, body: bytes) -> None:
+        """Bind."""
+        if len(body) > SHORT_TEXT and not self._executor.is_in_pool:
+            self._executor.offload_statement(partial(self.bind, body))
+            return
+        name, source, formats, fields, result_formats = frontend.bind(body)
+        session, output, statement = self._session, self._output, self._statement(source)
+        if session.block.failed:
+            self._check_runs_after_error(statement)
+        if statement.plan is not None:
+            session.pipeline.lock_weakly(statement.plan.table_locks)
+        if name and (key := decode_text(name, output.encoding)) in session.block.cursors:
+            raise ProgrammingError(f'cursor "{key}" already exists', sqlstate=states.DUPLICATE_CURSOR)
+        if output.date_style is DEFAULT:
+            values = statement.decode(formats, fields, output.encoding)
+        else:
+            values = output.date_style.run(statement.decode, formats, fields, output.encoding)
+        if statement.needs_planning(session):
+            self._executor.offload_statement(partial(statement.plan_again, session))
+        if len(result_formats) > 2 and statement.plan is not None and statement.plan.gives_rows:
+            output.row_format(statement.plan.shape, result_formats)  # checks the number of formats
+        portal = Portal(statement, False, values, result_formats, len(body) <= FEW_BYTES)
+        if name:
+            if statement.word not in ENDS_TRANSACTION:
+                session.check_held(len(body))
+            session.block.cursors[key] = BoundCursor(
+                statement.source, self._shape(statement), parameter_bytes=len(body), portal=portal
+            )
+        else:
+            self.portal = portal
+        output.buffer += backend.BIND_COMPLETE
+
+    def describe(self, body: bytes) -> None:
+        """Describe."""
+        session, output = self._session, self._output
+        is_portal, name = (True, b"") if body == b"P\0" else frontend.target(body, frontend.DESCRIBE)
+        if is_portal:
+            portal = (not name and self.portal) or self.named_portal(name)
+            plan, formats = portal.statement.plan, portal.formats
+            if portal.answer is not None:
+                shape = portal.answer[0]
+            else:
+                shape = self._shape(portal.statement) if plan is None else plan.shape
+            if shape.columns is not None and session.block.failed:
+                session.block.check_not_failed()
+        else:
+            statement = self._statement(name)
+            if statement.plan is not None and statement.plan.gives_rows:
+                session.block.check_not_failed()
+            output.buffer += backend.parameter_description(statement.oids)
+            if statement.needs_planning(session) and not session.block.failed:
+                self._executor.offload_statement(partial(statement.plan_again, session))
+            shape, formats = self._shape(statement), b""
+        output.buffer += backend.NO_DATA if shape.columns is None else output.row_format(shape, formats).description
+
+    def close(self, body: bytes) -> None:
+        """Close."""
+        is_portal, name = frontend.target(body, frontend.CLOSE)
+        if name:
+            named = self._session.block.cursors if is_portal else self._session.prepared
+            named.pop(decode_text(name, self._output.encoding), None)
+        elif is_portal:
+            self.portal = None
+        else:
+            self.statement = None
+        self._output.buffer += backend.CLOSE_COMPLETE
+
+    def named_portal(self, name: bytes) -> Portal:
+        """The portal or cursor of that name. Raises 34000."""
+        key, cursors = decode_text(name, self._output.encoding), self._session.block.cursors
+        if key not in cursors:
+            raise ProgrammingError(f'portal "{key}" does not exist', sqlstate=states.INVALID_CURSOR_NAME)
+        return portal_of(cursors[key])
+
+    def _statement(self, name: bytes) -> ParsedStatement:
+        """The statement of that name. The node has caught up for it."""
+        session, statement = self._session, self.statement
+        if name or statement is None:
+            key = name.decode() if name.isascii() else decode_text(name, self._output.encoding)
+            prepared = session.prepared.get(key)
+            if prepared is None:
+                what = f'prepared statement "{key}"' if name else "unnamed prepared statement"
+                raise ProgrammingError(f"{what} does not exist", sqlstate=states.UNDEFINED_PREPARED_STATEMENT)
+            if type(prepared) is not NamedStatement:
+                if session.consistency.catches_up:
+                    self._catch_up(prepared.text)
+                return self._executor.offload_statement(partial(from_sql, session, prepared))
+            statement = prepared.statement
+        if session.consistency.catches_up:
+            self._catch_up(statement.text)
+        return statement
+
+    def _catch_up(self, sql: str) -> None:
+        """Make the node current before a message uses definitions. The next statement then need not."""
+        consistency = self._session.consistency
+        if consistency.is_ahead or consistency.is_current_by_lease():
+            consistency.is_ahead = True
+        elif uses_definitions(sql):
+            consistency.catch_up()
+            consistency.is_ahead = True
+
+    def _shape(self, statement: Statement) -> Shape:
+        if statement.word in DESCRIBED_LATE:
+            return self._executor.offload_statement(partial(statement.shape, self._session))
+        return statement.shape(self._session)
+
+    def _check_runs_after_error(self, statement: Statement) -> None:
+        if statement.text and statement.word not in ENDS_TRANSACTION:
+            self._session.block.check_not_failed()
+
+    def _unnamed_portal_text(self) -> str | None:
+        statement = self.portal and self.portal.statement
+        return statement.source if isinstance(statement, ParsedStatement) else None

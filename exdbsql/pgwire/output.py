@@ -1,0 +1,104 @@
+"""Collects the messages for one client, and follows the settings that affect or appear in them."""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from exdbsql.common.interface import IDLE
+from exdbsql.common.result import Shape
+from exdbsql.pgwire import backend
+from exdbsql.pgwire.results import RowFormat
+from exdbsql.pgwire.settings import reported
+from exdbsql.schema.base.encodings import python_encoding
+from exdbsql.session.session import Session
+
+BUFFERED_BYTES: Final = 8192
+"""More output is sent without waiting for a Sync or a Flush."""
+
+_CACHED: Final = 256
+
+
+class Output:
+    """The unsent messages of one connection.
+
+    Args:
+        send: writes bytes, and waits while the client does not read. Only the connection's fiber may call it.
+
+    Attributes:
+        must_flush: whether the client waits for what `buffer` has.
+        encoding: Python's name of `client_encoding`.
+        date_style: the setting DateStyle, with the time zone.
+        followed: the settings from which these two come.
+        reported: the settings that the client knows.
+        is_standby: the value of `in_hot_standby` that the client knows.
+    """
+
+    def __init__(self, session: Session, send: Callable[[bytes], None]) -> None:
+        self.buffer = bytearray()
+        self.must_flush = self.is_standby = False
+        self.encoding, self.date_style = "utf-8", session.date_style
+        self.followed: object = None
+        self.reported: object = None
+        self._session, self._send = session, send
+        self._statuses: dict[str, str] = {}
+        self._row_formats: dict[tuple[Shape, bytes], RowFormat] = {}
+
+    def greeting(self, cancel_key: bytes) -> bytes:
+        """The messages that follow a successful login."""
+        self.buffer += backend.authentication(backend.AUTHENTICATED)
+        self.report_settings()
+        self.buffer += backend.message(b"K", cancel_key) + backend.READY[IDLE]
+        return self.take()
+
+    def take(self) -> bytes:
+        """Empty the buffer, and return its content."""
+        data, self.must_flush = bytes(self.buffer), False
+        self.buffer.clear()
+        return data
+
+    def flush(self) -> None:
+        """Send the buffer's content. Raises Error if the connection ends."""
+        self._send(self.take())
+
+    def row_format(self, shape: Shape, formats: bytes) -> RowFormat:
+        """The encoding of a result, for the packed format codes of Bind."""
+        found = self._row_formats.get((shape, formats))
+        if found is None:
+            found = RowFormat(shape.columns or (), formats, self.encoding, self._session.check_room)
+            remember(self._row_formats, (shape, formats), found)
+        return found
+
+    def add_notices(self, sqlstate: str = "") -> None:
+        """Add the session's waiting notices, or only those with a SQLSTATE."""
+        session = self._session
+        notices, session.notices = session.notices, []
+        for notice in notices:
+            if sqlstate and notice.sqlstate != sqlstate:
+                session.notices.append(notice)
+            elif not notice.is_native_only:
+                self.buffer += backend.notice_response(notice, self.encoding)
+
+    def follow_settings(self) -> None:
+        """A new `client_encoding` applies at once, although ParameterStatus reports it only before ReadyForQuery."""
+        settings = self._session.settings
+        self.followed, self.date_style = settings.values, self._session.date_style
+        encoding = python_encoding(settings.get("client_encoding")) or "utf-8"
+        if encoding != self.encoding:
+            self.encoding = encoding
+            self._row_formats.clear()
+
+    def report_settings(self) -> None:
+        """Add a ParameterStatus for each setting that has changed."""
+        self.follow_settings()
+        self.reported = self.followed
+        before, self._statuses = self._statuses, reported(self._session)
+        self.is_standby = self._statuses["in_hot_standby"] == "on"
+        for name, value in self._statuses.items():
+            if before.get(name) != value:
+                self.buffer += backend.parameter_status(name, value, self.encoding)
+
+
+def remember(cache: dict[Any, Any], key: object, value: object) -> None:
+    """Add an entry to a cache of one connection. A full cache loses its oldest entry."""
+    if len(cache) >= _CACHED:
+        del cache[next(iter(cache))]
+    cache[key] = value
