@@ -61,6 +61,8 @@ def format_numeric(value: Decimal) -> str:
 
 def format_double(value: float) -> str:
     """Shortest text that reads back as the same double."""
+    if 1e-4 <= abs(value) < 1e15:  # Python's notation has no exponent either
+        return repr(value).removesuffix(".0")
     return _format_float(value, double_digits(value), 15)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime
 import re
+from collections.abc import Callable
 from typing import Any, Final
 
 from exdbsql.engine.query.library.date_templates import ROMAN_MONTHS, template_pieces
@@ -17,6 +18,38 @@ from exdbsql.schema.values.session_zone import in_session_zone, offset_text
 _CALENDAR_FIELDS: Final = frozenset(
     {"MONTH", "MON", "DAY", "DY", "D", "ID", "AD", "BC", "A.D.", "B.C.", "TZ", "TZH", "TZM", "OF"}
 )
+_NUMBER_FIELDS: Final[dict[str, tuple[Callable[[datetime.datetime], int], int]]] = {
+    "HH24": (lambda m: m.hour, 2),
+    "HH12": (lambda m: (m.hour - 1) % 12 + 1, 2),
+    "HH": (lambda m: (m.hour - 1) % 12 + 1, 2),
+    "MI": (lambda m: m.minute, 2),
+    "SS": (lambda m: m.second, 2),
+    "SSSS": (lambda m: (m.hour * 60 + m.minute) * 60 + m.second, 0),
+    "SSSSS": (lambda m: (m.hour * 60 + m.minute) * 60 + m.second, 0),
+    "MS": (lambda m: m.microsecond // 1000, 3),
+    "US": (lambda m: m.microsecond, 6),
+    "YYYY": (lambda m: m.year, 4),
+    "YYY": (lambda m: m.year % 1000, 3),
+    "YY": (lambda m: m.year % 100, 2),
+    "Y": (lambda m: m.year % 10, 1),
+    "IYYY": (lambda m: m.isocalendar().year, 4),
+    "IYY": (lambda m: m.isocalendar().year % 1000, 3),
+    "IY": (lambda m: m.isocalendar().year % 100, 2),
+    "I": (lambda m: m.isocalendar().year % 10, 1),
+    "MM": (lambda m: m.month, 2),
+    "DDD": (lambda m: m.timetuple().tm_yday, 3),
+    "DD": (lambda m: m.day, 2),
+    "D": (lambda m: m.isoweekday() % 7 + 1, 1),
+    "IDDD": (lambda m: (m.isocalendar().week - 1) * 7 + m.isoweekday(), 3),
+    "ID": (lambda m: m.isoweekday(), 1),
+    "IW": (lambda m: m.isocalendar().week, 2),
+    "WW": (lambda m: (m.timetuple().tm_yday - 1) // 7 + 1, 2),
+    "W": (lambda m: (m.day - 1) // 7 + 1, 1),
+    "CC": (lambda m: (m.year + 99) // 100, 2),
+    "J": (lambda m: m.toordinal() + 1721425, 0),
+    "Q": (lambda m: (m.month + 2) // 3, 1),
+}
+"""The value and the width of each numeric field of a timestamp."""
 
 
 def moment_to_char(value: Any, template: str) -> str | None:
@@ -42,40 +75,9 @@ def ordinal(shown: str, suffix: str) -> str:
 
 
 def date_field(field: str, m: datetime.datetime, fill: bool) -> str:
-    numbers: dict[str, tuple[int, int]] = {
-        "HH24": (m.hour, 2),
-        "HH12": ((m.hour - 1) % 12 + 1, 2),
-        "HH": ((m.hour - 1) % 12 + 1, 2),
-        "MI": (m.minute, 2),
-        "SS": (m.second, 2),
-        "SSSS": ((m.hour * 60 + m.minute) * 60 + m.second, 0),
-        "SSSSS": ((m.hour * 60 + m.minute) * 60 + m.second, 0),
-        "MS": (m.microsecond // 1000, 3),
-        "US": (m.microsecond, 6),
-        "YYYY": (m.year, 4),
-        "YYY": (m.year % 1000, 3),
-        "YY": (m.year % 100, 2),
-        "Y": (m.year % 10, 1),
-        "IYYY": (m.isocalendar().year, 4),
-        "IYY": (m.isocalendar().year % 1000, 3),
-        "IY": (m.isocalendar().year % 100, 2),
-        "I": (m.isocalendar().year % 10, 1),
-        "MM": (m.month, 2),
-        "DDD": (m.timetuple().tm_yday, 3),
-        "DD": (m.day, 2),
-        "D": (m.isoweekday() % 7 + 1, 1),
-        "IDDD": ((m.isocalendar().week - 1) * 7 + m.isoweekday(), 3),
-        "ID": (m.isoweekday(), 1),
-        "IW": (m.isocalendar().week, 2),
-        "WW": ((m.timetuple().tm_yday - 1) // 7 + 1, 2),
-        "W": ((m.day - 1) // 7 + 1, 1),
-        "CC": ((m.year + 99) // 100, 2),
-        "J": (m.toordinal() + 1721425, 0),
-        "Q": ((m.month + 2) // 3, 1),
-    }
-    if field in numbers:
-        number, width = numbers[field]
-        return str(number) if fill else str(number).zfill(width)
+    if field in _NUMBER_FIELDS:
+        read, width = _NUMBER_FIELDS[field]
+        return str(read(m)) if fill else str(read(m)).zfill(width)
     if field.startswith("FF"):
         return f"{m.microsecond:06}"[: int(field[2])]
     return _word_field(field, m, fill)
