@@ -34,6 +34,10 @@ SHARE: Final = 4
 BRIEF: Final = 512 << 10
 """The bytes of a checkpoint that a brief call writes at most, apart from finishing a record."""
 
+QUIET_CALLS: Final = 8
+QUIET_BYTES: Final = 128 << 10
+"""After so many calls without a commit, each call writes this much. Beside small commits it writes one record."""
+
 Content = tuple[CheckpointFile, bytes, Generator[bytes, None, None]]
 """The file of a checkpoint, its first record, and the others, made one after the other."""
 
@@ -50,7 +54,7 @@ class Checkpoints:
         self._log = log
         self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
         self._writing = new_lock()
-        self._written_for = 0
+        self._written_for = self._quiet_calls = 0
         self._put_off = 0
         self._cost: ReplayCost | None = None
         self._cost_s = self._paid_s = 0.0
@@ -99,16 +103,17 @@ class Checkpoints:
     def advance(self, *, is_brief: bool = False) -> None:
         """Write the next part of the checkpoint, unless another thread is doing so.
 
-        With `is_brief`, a large share is left to later calls, which the caller must make.
+        With `is_brief`, a large share is left to later calls, which the caller must make also while nothing is committed.
         """
         if not self._writing.acquire(blocking=False):
             return
         try:
-            grown = self._log.end - self._written_for
+            grown, self._written_for = self._log.end - self._written_for, self._log.end
+            self._quiet_calls = 0 if grown else self._quiet_calls + 1
+            size = (grown + self._pay_for_ddl()) * SHARE
             if is_brief:
-                grown = min(grown, BRIEF // SHARE)
-            self._written_for += grown
-            self._write((grown + self._pay_for_ddl(is_brief)) * SHARE)
+                size = QUIET_BYTES if self._quiet_calls >= QUIET_CALLS else min(size, BRIEF)
+            self._write(size)
         except Error as error:
             self._give_up(error)
         except BaseException:  # an interrupt: what it hit is not known
@@ -117,11 +122,9 @@ class Checkpoints:
         finally:
             self._writing.release()
 
-    def _pay_for_ddl(self, is_brief: bool) -> int:
-        """The bytes of log that recent schema changes count as. Only their own thread takes a large share."""
-        owed_s = self._cost_s - self._paid_s
-        if is_brief or get_ident() != self._ddl_thread:
-            owed_s = min(owed_s, BRIEF / SHARE / BYTES_PER_S)
+    def _pay_for_ddl(self) -> int:
+        """The bytes of log that recent schema changes count as. Only their own thread pays for them."""
+        owed_s = self._cost_s - self._paid_s if get_ident() == self._ddl_thread else 0.0
         self._paid_s += owed_s
         return int(owed_s * BYTES_PER_S)
 

@@ -18,7 +18,8 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.ddl.definitions import adopt
-from exdbsql.engine.durability.table_reader import row_chunks
+from exdbsql.engine.durability.gathering import Gathering
+from exdbsql.engine.durability.table_reader import row_chunks, rows_per_chunk
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Block
 from exdbsql.engine.txn.transaction import Transaction
@@ -27,14 +28,15 @@ from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
-from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
+from exdbsql.schema.types.codec import pack, unpack
+from exdbsql.schema.types.column_decoding import unpack_chunk
 
 if TYPE_CHECKING:
     from exdbsql.engine.database import Database
 
 FORMAT: Final = 1
 ROWS: Final = 2000
-"""Of one chunk: a millisecond of work, so that whoever writes a checkpoint beside commits does little at once."""
+"""The most rows of a chunk. A commit may write one, so rows that are slow to encode make smaller chunks."""
 BYTES: Final = 1 << 20
 ALL: Final = frozenset(TableKind)
 OWN: Final = frozenset({TableKind.LOCAL, TableKind.DISTRIBUTED})
@@ -72,7 +74,7 @@ def _chunks(
         yield head
         sent = 0
         for store in stores:
-            for chunk, rows in row_chunks(transaction, store, ROWS, BYTES):
+            for chunk, rows in row_chunks(transaction, store, min(ROWS, rows_per_chunk(store.definition)), BYTES):
                 sent += rows
                 yield chunk
         for store, blocks, vector, floor in numbered:
@@ -94,18 +96,20 @@ def load(database: "Database", chunks: Iterable[bytes]) -> None:
     Raises:
         OperationalError: XX001, the chunks are no image.
     """
-    count = 0
+    count, gathering = 0, Gathering(database)
     try:
         for chunk in chunks:
-            kind, *parts = unpack_tuples(chunk)
+            kind, *parts = unpack_chunk(chunk)
             if kind == "head":
                 parts = unpack(chunk)[1:]
+            if kind != "rows":
+                gathering.publish()
             if kind == "end":
                 if count != parts[0]:
                     raise ValueError(f"it has {count} rows instead of {parts[0]}")
                 return
             if kind == "rows":
-                count += _load_rows(database, *parts)
+                count += _load_rows(database, gathering, *parts)
             else:
                 _LOADERS[kind](database, *parts)
         raise ValueError("its end is missing")
@@ -124,14 +128,12 @@ def _load_head(database: "Database", format_version: int, position: int, definit
             database.head = (database.head[0], position)
 
 
-def _load_rows(database: "Database", table_id: int, keys: Any, rows: Any) -> int:
+def _load_rows(database: "Database", gathering: Gathering, table_id: int, keys: Any, rows: Any) -> int:
     store = database.tables_by_id[table_id]
     if keys is None:
         assert store.key_of is not None
-        keys = map(store.key_of, rows)
-    with database.commit_lock:
-        database.publish([(store, dict(zip(keys, rows, strict=True)))], database.head[1], ())
-        database.prune_locked()
+        keys = list(map(store.key_of, rows))
+    gathering.add(store, keys, rows)
     return len(rows)
 
 

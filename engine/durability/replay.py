@@ -1,6 +1,6 @@
 """Replays redo records during crash recovery. :mod:`exdbsql.engine.log.redo` defines their format."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -9,6 +9,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.ddl.definitions import install_schema_change
 from exdbsql.engine.ddl.in_doubt_commits import prepare_with_ddl_again
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
+from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.mvcc.table import TableStore
@@ -29,6 +30,7 @@ class Replay:
 
     def __init__(self, database: Database) -> None:
         self._database = database
+        self._gathering = Gathering(database)
         self._parts: dict[tuple[bytes, int], bytes] = {}
         self._kinds: Mapping[str, Callable[..., None]] = {
             "row": self._row,
@@ -50,9 +52,16 @@ class Replay:
         Raises:
             OperationalError: XX001, it does not fit the database as it is.
         """
+        self.play_all((record,))
+
+    def play_all(self, records: Iterable[Sequence[Any]]) -> None:
+        """Like `play`. Consecutive changes of rows are published together."""
         try:
-            kind, *parts = record
-            self._kinds[kind](*parts)
+            for kind, *parts in records:
+                if kind not in ("row", "rows", "sequence"):
+                    self._gathering.publish()
+                self._kinds[kind](*parts)
+            self._gathering.publish()
         except (KeyError, TypeError, ValueError, IndexError) as problem:
             raise OperationalError(
                 f"cannot apply a log record: {type(problem).__name__} {problem}", sqlstate=DATA_CORRUPTED
@@ -82,9 +91,14 @@ class Replay:
         return self._database.tables_by_id[table_id]
 
     def _row(self, _: int, table_id: int, key: Any, row: Row | None) -> None:
-        self._publish([(self._store(table_id), {key: row})], ())
+        self._gathering.add(self._store(table_id), (key,), (row,))
 
     def _rows(self, _: int, changes: Sequence[Any], dots: Sequence[Any], merges: Sequence[Any] = ()) -> None:
+        if not (dots or merges):
+            for table_id, keys, rows in changes:
+                self._gathering.add(self._store(table_id), keys, rows)
+            return
+        self._gathering.publish()
         self._publish(self._changes(changes), self._dots(dots))
         for table_id, vector, floor, gone in merges:
             take_in(self._store(table_id).distributed, dict(vector), dict(floor), [key_from_wire(key) for key in gone])
@@ -130,7 +144,7 @@ class Replay:
         self._database.exchange.install_again(operation, dict(first_dots))
 
     def _changes(self, changes: Sequence[Any]) -> Changes:
-        return [(self._store(table_id), rows_by_key(keys, rows)) for table_id, keys, rows in changes]
+        return [(store := self._store(one), rows_by_key(keys, rows, store)) for one, keys, rows in changes]
 
     def _dots(self, dots: Sequence[Any]) -> list[StoreDots]:
         made: list[StoreDots] = []

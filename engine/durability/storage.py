@@ -32,9 +32,7 @@ def recover(engine: Database, log: WriteAheadLog, checkpoints: Checkpoints | Non
     load(engine, chunks)
     if checkpoints is not None:
         checkpoints.follow(engine)
-    replay = Replay(engine)
-    for record in progress.follow(REPLAYING, log.records(), log_bytes):
-        replay.play(read(record))
+    Replay(engine).play_all(map(read, progress.follow(REPLAYING, log.records(), log_bytes)))
     engine.row_ids.follow(engine.tables.values())
     progress.finish()
     return str(schema)

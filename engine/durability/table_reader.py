@@ -14,7 +14,9 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.index_scan import RemovedEntries
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.codec import pack
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.value_size import rows_fit
 
 LISTED_ROWS: Final = 100_000
@@ -23,6 +25,20 @@ SORTED_CHANGES: Final = 50_000
 """An index scan must sort the changed keys. If more than these change at once, the remaining keys are listed instead."""
 
 _Batch = tuple[list[Key] | None, list[Row]]
+
+_CHUNK_COST: Final = 4000
+"""In units of one integer column. It is about half a millisecond."""
+
+
+def rows_per_chunk(table: Table) -> int:
+    """Return how many rows are encoded in a short step."""
+    return max(_CHUNK_COST // (3 + sum(_cost(column.type) for column in table.columns)), 1)
+
+
+def _cost(kind: SqlType) -> int:
+    if kind.is_integer or kind.is_float or kind.is_text or kind.name in ("boolean", "bytea"):
+        return 1
+    return 30 if kind.is_json or kind.is_array or kind.is_record else 8
 
 
 def row_chunks(

@@ -28,7 +28,8 @@ from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, StoreDots, merged
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.model.table import TableKind
-from exdbsql.schema.types.codec import pack, unpack_tuples
+from exdbsql.schema.types.codec import pack
+from exdbsql.schema.types.long_arrays import unpack_changes
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -160,4 +161,4 @@ def take_in(dots: Dots | None, vector: Vector, floor: Vector, gone: Sequence[Key
 
 def read(record: bytes) -> Any:
     """A record as `Replay` takes it."""
-    return unpack_tuples(record)
+    return unpack_changes(record, 2)

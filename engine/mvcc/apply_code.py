@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.scan_cache import note_changes
+from exdbsql.engine.mvcc.sharing import SAMPLE_EVERY, shared_positions
 from exdbsql.engine.mvcc.versions import Key, Row, wants_thinning
 from exdbsql.schema.base.gc_untracking import untrack_source
 
@@ -106,6 +107,13 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
     if store.size_of is not None:
         body.append("growth += (0 if row is None else store.size_of(row)) - (0 if old is None else store.size_of(old))")
     keep = [untrack_source("row", scope), "rows[key] = row"]
+    scope["sharing"] = store.sharing
+    # The indexes get the original row, because they may know its computed values by its identity.
+    share = [f"if not version % {SAMPLE_EVERY}:", "    sharing.examine(row)"]
+    share += ["if (one := sharing.one) is not None:", "    row = one(row)"]
+    changed = " or ".join(f"old[{at}] is not row[{at}]" for at in shared_positions(store.definition))
+    inserts += share
+    updates += [f"if {changed}:", *indented(share)] if changed else []
     body += ["if row is None:", *indented([*deletions, "del rows[key]"])]
     body += ["elif old is None:", *indented(inserts + keep), "else:", *indented(updates + keep)]
     # An exchange installs rows under a future version, while other commits continue.

@@ -14,14 +14,13 @@ the same hash, so it can be looked up in the hash part.
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from functools import partial
-from operator import attrgetter, is_, is_not, itemgetter
+from math import inf
+from operator import is_, is_not, itemgetter
 from typing import Any, Final, NamedTuple
-from uuid import UUID
 
 from exdbsql.engine.mvcc.generated_code import define_cached
-from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.sorted_set import SORT_KEYS, Bound
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN
 
 
@@ -49,10 +48,11 @@ AFTER: Final = (TOP,)
 class _Null:
     """Stands for NULL in a multicolumn entry. It equals None and sorts before or after all values."""
 
-    __slots__ = ("is_low",)
+    __slots__ = ("int", "is_low", "position")
 
     def __init__(self, is_low: bool) -> None:
         self.is_low = is_low
+        self.int = self.position = -inf if is_low else inf  # for `SORT_KEYS`
 
     def __lt__(self, other: object) -> bool:
         return other is TOP or (self.is_low and other is not self)
@@ -69,9 +69,6 @@ class _Null:
 
 _NULL_LOW: Final = _Null(True)
 _NULL_HIGH: Final = _Null(False)
-
-_SORT_KEYS: Final[dict[type, Any]] = {UUID: attrgetter("int"), EnumValue: attrgetter("position")}
-"""Sort keys for the common classes that compare in Python code."""
 
 
 def canonical(value: Any) -> Any:
@@ -101,7 +98,7 @@ def sorted_values(values: Iterable[Any], null: _Null | None = None) -> list[Any]
             return given
     found = [value for value in given if value is not None and value is not null]
     if found:
-        found.sort(key=_SORT_KEYS.get(type(found[0])))
+        found.sort(key=SORT_KEYS.get(type(found[0])))
     if null is not None and len(found) < len(given):
         found.insert(0 if null.is_low else len(found), null)
     return found
@@ -199,5 +196,5 @@ class KeyOrder:
 
 
 def _sorted_by(values: list[Any], at: int) -> list[Any]:
-    key = _SORT_KEYS.get(type(values[0][at])) if values else None
+    key = SORT_KEYS.get(type(values[0][at])) if values else None
     return sorted(values, key=itemgetter(at) if key is None else lambda value: key(value[at]))

@@ -2,12 +2,13 @@
 
 The estimate is a constant per table (tuple, dictionary entry, values of fixed size, index entries) plus the lengths of
 text and bytes and the contents of documents, arrays and long numerics. A delete subtracts what the insert of the same
-row added, so that the total does not drift.
+row added, so that the total does not drift. A shared value therefore counts in each row that has it.
 """
 
 from collections.abc import Callable
 from typing import Final
 
+from exdbsql.engine.mvcc.generated_code import define_cached
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.base.size_limits import byte_length
 from exdbsql.schema.errors import OperationalError
@@ -15,12 +16,18 @@ from exdbsql.schema.model.table import Table
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.value_size import memory_size
+from exdbsql.schema.values.document_sharing import MOST_MEMBERS
+from exdbsql.schema.values.jsonb import Jsonb
 
 ROW_BYTES: Final = 56 + 72
 """A tuple with its header for the collector, and its share of the table's dictionary."""
 
 COLUMN_BYTES: Final = 8 + 28
 TEXT_BYTES: Final = 24
+_DOCUMENT_BYTES: Final = 88
+_MEMBER_BYTES: Final = 8 + 28
+_MOST_TERMS: Final = 50
+"""A longer sum is too deep for the compiler."""
 _SHORT_NUMERIC_DIGITS: Final = 76
 KEY_ENTRY_BYTES: Final = 80
 """An entry of the index of one unique constraint."""
@@ -35,18 +42,30 @@ def row_size_function(table: Table) -> Callable[[Row], int]:
     long = [at for at, column in enumerate(table.columns) if column.type.is_text or column.type.name == "bytea"]
     fixed = ROW_BYTES + COLUMN_BYTES * len(table.columns) + TEXT_BYTES * len(long)
     fixed += KEY_ENTRY_BYTES * len(table.uniques)
-    measured = [at for at, column in enumerate(table.columns) if _is_measured(column.type)]
-    if measured:
-        return lambda row: (
-            fixed + sum(byte_length(row[at] or "") for at in long) + sum(memory_size(row[at]) for at in measured)
-        )
-    if not long:
+    terms = [f"(0 if (v := row[{at}]) is None else len(v) if v.isascii() else byte_length(v))" for at in long]
+    for at, column in enumerate(table.columns):
+        if _is_measured(column.type):
+            terms.append(f"{'_document_size' if column.type.name == 'jsonb' else 'memory_size'}(row[{at}])")
+    if not terms:
         return lambda row: fixed
-    if len(long) == 1:
-        (at,) = long
-        if table.columns[at].type.is_text:
-            return lambda row: fixed + (len(text) if (text := row[at] or "").isascii() else byte_length(text))
-    return lambda row: fixed + sum(byte_length(row[at] or "") for at in long)
+    total = " + ".join(terms) if len(terms) < _MOST_TERMS else f"sum(({', '.join(terms)}))"
+    scope = {"fixed": fixed, "byte_length": byte_length, "memory_size": memory_size, "_document_size": _document_size}
+    return define_cached("size_of", ["def size_of(row):", f"    return fixed + {total}"], scope)
+
+
+def _document_size(document: Jsonb | None) -> int:
+    """The size of a document in its stored form (:mod:`exdbsql.schema.values.document_sharing`)."""
+    members = document.members() if type(document) is Jsonb else None
+    if members is None or len(members[0]) > MOST_MEMBERS:
+        return memory_size(document)
+    keys, nodes = members
+    size = _DOCUMENT_BYTES + _MEMBER_BYTES * len(keys) + len("".join(keys))
+    for node in nodes:
+        if type(node) is str and node.isascii():
+            size += TEXT_BYTES + len(node)
+        elif not (node is None or type(node) is bool or (type(node) is int and node.bit_length() < 64)):
+            size += memory_size(node)
+    return size
 
 
 def _is_measured(column_type: SqlType) -> bool:

@@ -15,10 +15,13 @@ A reader that holds `top` finds every entry that existed when it read `top` and 
 
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterator
+from operator import attrgetter
 from typing import Any, Final, TypeAlias
+from uuid import UUID
 
 from exdbsql.engine.mvcc.atomic import slice_of
 from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.schema.values.enum_value import EnumValue
 
 BLOCK_ENTRIES: Final = 512
 """Size of a new block; a block splits at twice this."""
@@ -26,6 +29,8 @@ BLOCK_ENTRIES: Final = 512
 Bound: TypeAlias = tuple[Any, bool] | None
 """A place in the order: (probe, after equals), or None for the end of the order on that side."""
 
+SORT_KEYS: Final[dict[type, Any]] = {UUID: attrgetter("int"), EnumValue: attrgetter("position")}
+"""Sort keys for the common classes that compare in Python code."""
 
 _MERGE_SHARE: Final = 8
 """A block is sorted again if it grows by more than one entry in this many. Fewer are inserted by bisection."""
@@ -126,9 +131,13 @@ class SortedBlocks:
             self.top = ([[entry]], [entry])
             return
         if not fences[-1] < entry:
-            at = bisect_left(fences, entry)
-            block = blocks[at]
-            insort(block, entry)
+            if type(entry) in SORT_KEYS:
+                key = SORT_KEYS[type(entry)]
+                at = bisect_left(fences, key(entry), key=key)
+                insort(block := blocks[at], entry, key=key)
+            else:
+                at = bisect_left(fences, entry)
+                insort(block := blocks[at], entry)
             if len(block) >= 2 * BLOCK_ENTRIES:
                 self._replace_blocks({at: block})
         elif len(block := blocks[-1]) < BLOCK_ENTRIES:
@@ -176,16 +185,16 @@ class SortedBlocks:
             self._append(entries)
             return
         fences[-1] = max(fences[-1], entries[-1])
-        replaced = {}
+        replaced, key = {}, SORT_KEYS.get(type(entries[0]))
         for at, part in self._by_block(entries):
             block = blocks[at]
             if not block or block[-1] < part[0]:
                 block += part
             elif len(part) * _MERGE_SHARE > len(block):
-                block = replaced[at] = sorted(block + part)
+                block = replaced[at] = sorted(block + part, key=key)
             else:
                 for entry in part:
-                    insort(block, entry)
+                    insort(block, entry, key=key)
             if len(block) >= 2 * BLOCK_ENTRIES:
                 replaced[at] = block
         if replaced:
@@ -212,9 +221,10 @@ class SortedBlocks:
         """Divide ascending entries, none above the last fence, among the blocks."""
         fences = self.top[1]
         at = begin = 0
+        key = SORT_KEYS.get(type(entries[0])) if entries else None
         while begin < len(entries):
-            at = bisect_left(fences, entries[begin], at)
-            end = bisect_right(entries, fences[at], begin + 1)
+            at = bisect_left(fences, key(entries[begin]) if key else entries[begin], at, key=key)
+            end = bisect_right(entries, key(fences[at]) if key else fences[at], begin + 1, key=key)
             yield at, entries[begin:end]
             begin = end
 

@@ -35,6 +35,7 @@ from exdbsql.engine.mvcc.memory import ROW_BYTES, row_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
+from exdbsql.engine.mvcc.sharing import SAMPLE_EVERY, Sharing
 from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import (
     THIN_AT_DEPTH,
@@ -91,6 +92,7 @@ class TableStore:
         row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
         size: their sum over `rows`.
+        sharing: the pools of repeated values (:mod:`exdbsql.engine.mvcc.sharing`).
         journals: record the changes for builds (:mod:`exdbsql.engine.mvcc.journal`).
         reserved: what prepared commits have reserved.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
@@ -129,6 +131,7 @@ class TableStore:
         "scan_changes",
         "scans",
         "shape",
+        "sharing",
         "size",
         "size_of",
         "swept_floor",
@@ -165,6 +168,7 @@ class TableStore:
         self.distributed = Dots() if definition.kind is TableKind.DISTRIBUTED else None
         self.size_of = row_size_function(definition) if sized else None
         self.shape = shape_of(definition)
+        self.sharing = Sharing(self)
         self.key_of: Callable[[Row], Key] | None = None
         self.primary: PrimaryIndex | None = None
         if definition.primary_key is not None:
@@ -284,6 +288,9 @@ class TableStore:
             deleted = self._delete_many(version, [key for key, row in writes.items() if row is None])
             writes = {key: row for key, row in writes.items() if row is not None} if len(deleted) < len(writes) else {}
             growth -= self._size(deleted)
+            if len(deleted) > len(rows) + len(writes):
+                self.sharing.clear()
+        writes = self.sharing.writes(writes, next(iter(writes), None) in rows)
         if len(writes) < MANY:
             untrack_each(writes.values())
         inserted = writes
@@ -297,6 +304,7 @@ class TableStore:
             rows.update(inserted)
         growth += self._size(writes.values())
         self.size += growth
+        self.sharing.arriving %= SAMPLE_EVERY
         return growth
 
     def _rows_of(self, keys: list[Key]) -> list[Any]:

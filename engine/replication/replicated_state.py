@@ -14,7 +14,7 @@ Export uses a read-only transaction, so later entries can be applied meanwhile. 
 atomic commit. Missing LOCAL and DISTRIBUTED tables are created, and existing ones keep their rows.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
@@ -29,7 +29,8 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
-from exdbsql.schema.types.codec import is_identical, pack, unpack, unpack_tuples
+from exdbsql.schema.types.codec import is_identical, pack, unpack
+from exdbsql.schema.types.column_decoding import unpack_chunk
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -149,7 +150,7 @@ class _Arrived:
     position: int
     dictionary: Dictionary
     rows: dict[int, dict[Key, Row]] = field(default_factory=dict)
-    key_functions: dict[int, Callable[[Row], Key] | None] = field(default_factory=dict)
+    stores: dict[int, TableStore] = field(default_factory=dict)
     memory: list[tuple[int, int, int, list[Key]]] = field(default_factory=list)
     sequences: dict[int, int] = field(default_factory=dict)
     sequence_versions: list[tuple[int, int, int | None]] = field(default_factory=list)
@@ -213,7 +214,7 @@ def _receive(chunks: Iterable[bytes]) -> _Arrived:
     ended = False
     try:
         for chunk in chunks:
-            kind, *parts = unpack_tuples(chunk)
+            kind, *parts = unpack_chunk(chunk)
             if ended or (kind == "head") is not (arrived is None):
                 raise ProtocolError("the chunks of a snapshot arrived out of order")
             if arrived is None:
@@ -251,13 +252,13 @@ def _read_rows(arrived: _Arrived, parts: list[Any]) -> None:
         raise ProtocolError(f"the snapshot has rows of a table {table_id} that its dictionary lacks")
     if set(map(type, rows)) - {tuple} or set(map(len, rows)) - {len(table.columns)}:
         raise ProtocolError(f"the snapshot has rows of another shape for table {table.name}")
+    # The table may not exist yet. An empty stand-in supplies its keys and its pools of values.
+    store = arrived.stores.get(table_id) or arrived.stores.setdefault(table_id, TableStore(table, 0))
+    rows = store.sharing.many(rows)
     if keys is None:
-        if table_id not in arrived.key_functions:  # there may be ten thousand chunks
-            arrived.key_functions[table_id] = TableStore(table, 0).key_of
-        key_of = arrived.key_functions[table_id]
-        if key_of is None:
+        if store.key_of is None:
             raise ProtocolError(f"the snapshot lacks the row ids of table {table.name}")
-        keys = map(key_of, rows)
+        keys = map(store.key_of, rows)
     arrived.rows.setdefault(table_id, {}).update(zip(keys, rows, strict=True))
 
 
@@ -271,13 +272,11 @@ def _read_memory(arrived: _Arrived, parts: list[Any]) -> None:
         arrived.memory.append((position, origin, table_id, list(keys)))
 
 
-def _difference(there: Mapping[Key, Row], wanted: dict[Key, Row]) -> dict[Key, Row | None]:
+def _difference(there: Mapping[Key, Row], wanted: dict[Key, Row]) -> Mapping[Key, Row | None]:
     """The row changes that turn `there` into `wanted`."""
-    writes: dict[Key, Row | None] = {}
     if not there:
-        writes.update(wanted)
-        return writes
-    writes.update((key, None) for key in there if key not in wanted)
+        return wanted
+    writes: dict[Key, Row | None] = {key: None for key in there if key not in wanted}
     writes.update((key, row) for key, row in wanted.items() if not is_identical(there.get(key), row))
     return writes
 
@@ -289,5 +288,7 @@ def _install_history(database: "EngineState", memory: list[tuple[int, int, int, 
     database.certification = CertificationHistory(rules=database.certification.rules)
     for position, origin, table_id, keys in memory:
         store = database.tables_by_id[table_id]
+        if store.key_of is not None:  # the objects of the rows replace the decoded keys
+            keys = [key if (row := store.rows.get(key)) is None else store.key_of(row) for key in keys]
         store.touched.update(dict.fromkeys(keys, (position, origin)))
         database.certification.note(position, origin, store, keys)

@@ -189,6 +189,7 @@ class Transaction(Reads):
                 self.insert(store, row)
             return
         if len(rows) >= BULK:
+            rows = store.sharing.many(rows) if store.sharing.is_wanted(rows) else rows
             untrack_rows(rows)
         if store.key_of is None:
             first = self._database.row_ids.take(len(rows))

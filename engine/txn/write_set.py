@@ -6,15 +6,18 @@ transaction also includes its read set. Waivers name the values of foreign keys 
 """
 
 from collections.abc import Iterable, Mapping
+from itertools import islice
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
+from exdbsql.engine.mvcc.sharing import BATCH_ROWS
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Waivers
 from exdbsql.engine.txn.serialized_read_set import SerializedReads, reads_from_wire
 from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.types.codec import pack, unpack_tuples
+from exdbsql.schema.types.codec import pack
+from exdbsql.schema.types.long_arrays import unpack_changes
 
 
 class TableWrites:
@@ -68,11 +71,11 @@ class WriteSet:
         return pack([self.snapshot_position, tables])
 
     @staticmethod
-    def from_bytes(data: bytes | bytearray | memoryview) -> "WriteSet":
-        """Decode a write set. Invalid data raises ProtocolError."""
+    def from_bytes(data: bytes | bytearray | memoryview, stores: Mapping[int, TableStore] = {}) -> "WriteSet":
+        """Decode a write set, whose rows share the values of `stores`. Invalid data raises ProtocolError."""
         try:
-            unpacked = _array(unpack_tuples(data))
-            tables = tuple([_table_writes(_array(table)) for table in _array(unpacked[1])])
+            unpacked = _array(unpack_changes(data, 1))
+            tables = tuple([_table_writes(_array(table), stores) for table in _array(unpacked[1])])
             if len(unpacked) == 2:
                 return WriteSet(_number(unpacked[0]), tables)
             waivers = {(str(table), str(key)): dict.fromkeys(values) for table, key, values in unpacked[3:]}
@@ -89,16 +92,31 @@ def key_from_wire(key: Any) -> Key:
     return tuple(key) if type(key) is list else key
 
 
-def rows_by_key(keys: Any, rows: Any) -> dict[Key, Row | None]:
-    """Keys, and the row of each or None, as `unpack_tuples` gives them back. Raises what garbage raises, or
-    ProtocolError.
+def rows_by_key(keys: Any, rows: Any, store: TableStore | None = None) -> dict[Key, Row | None]:
+    """Return decoded rows, or None for deletions, by their keys. Invalid data raises ProtocolError or ValueError.
+
+    With their `store`, the rows share its repeated values, and a key consists of the objects of its row.
     """
-    is_one = isinstance(keys, tuple) and isinstance(rows, tuple) and len(rows) == 1 == len(keys)
-    if is_one and type(rows[0]) is tuple:  # most often
-        return {keys[0]: rows[0]}
-    if not _ROWS.issuperset(map(type, rows)):
-        raise ProtocolError("invalid write set: a row is not an array")
-    return dict(zip(keys, rows, strict=True))
+    if type(rows) is tuple and len(rows) == 1 == len(keys) and type(row := rows[0]) is tuple and type(keys) is tuple:
+        return {keys[0] if store is None or store.key_of is None else store.key_of(row): row}  # most often
+    if len(keys) != len(rows):
+        raise ProtocolError("invalid write set: the numbers of keys and rows differ")
+    writes: dict[Key, Row | None] = {}
+    all_keys, all_rows = iter(keys), iter(rows)
+    while batch := list(islice(all_rows, BATCH_ROWS)):
+        kinds, some = set(map(type, batch)), list(islice(all_keys, BATCH_ROWS))
+        if not kinds <= _ROWS:
+            raise ProtocolError("invalid write set: a row is not an array")
+        if store is not None and kinds == {tuple}:
+            batch = store.sharing.many(batch)
+            some = some if store.key_of is None else list(map(store.key_of, batch))
+        elif store is not None and tuple in kinds:
+            shared = iter(store.sharing.many(row for row in batch if row is not None))
+            batch = [row if row is None else next(shared) for row in batch]
+        if len(batch) >= BULK:
+            untrack_rows(batch)
+        writes.update(zip(some, batch, strict=True))
+    return writes
 
 
 def _array(value: object) -> tuple[Any, ...]:
@@ -111,11 +129,10 @@ def _number(value: Any) -> int:
     return value if type(value) is int else int(value)
 
 
-def _table_writes(table: tuple[Any, ...]) -> TableWrites:
+def _table_writes(table: tuple[Any, ...], stores: Mapping[int, TableStore]) -> TableWrites:
     table_id, shape, keys, rows = table
-    writes = rows_by_key(keys, rows)
-    if len(writes) >= BULK:
-        untrack_rows(rows)
+    store = stores.get(table_id)
+    writes = rows_by_key(keys, rows, store if store is not None and store.shape == shape else None)
     return TableWrites(_number(table_id), str(shape), writes)
 
 

@@ -120,7 +120,7 @@ class ReplicatedStateMachine:
                 if prepared is not None and prepared.is_in(command, _HEAD_BYTES):
                     write_set = prepared.write_set
                 else:
-                    write_set = WriteSet.from_bytes(command[_HEAD_BYTES:])
+                    write_set = WriteSet.from_bytes(command[_HEAD_BYTES:], self._engine.tables_by_id)
                 return self._noted(
                     index, token, self._engine.apply_write_set(index, origin.node_id, write_set, prepared)
                 )

@@ -50,6 +50,7 @@ from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 from exdbsql.schema.values.infinity import INFINITE_DATE, INFINITE_TIMESTAMP, INFINITE_TIMESTAMPTZ, Infinite
 from exdbsql.schema.values.interval import Interval
+from exdbsql.schema.values.json_text import write
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.record import Record, Shape
 from exdbsql.schema.values.special_numbers import ordered_float, special
@@ -84,10 +85,11 @@ _EPOCH: Final = datetime(1970, 1, 1)
 _EPOCH_UTC: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND: Final = timedelta(microseconds=1)
 _BIG_INTEGER_MAX_BYTES: Final = 65_536
-_NAN_BYTES: Final = b"\xcb\x7f\xf8\0\0\0\0\0\0"
+NAN_BYTES: Final = b"\xcb\x7f\xf8\0\0\0\0\0\0"
 """NaN as msgpack writes it."""
 _PACKABLE_INTEGERS: Final = range(-(2**63), 2**64)
 _ONLY_TUPLES: Final = frozenset({tuple})
+_ExtType: Final = msgpack.ExtType
 _unpackb: Final = msgpack.unpackb
 _new_tuple: Final[Any] = tuple.__new__
 _uint32: Final = struct.Struct(">I")
@@ -95,6 +97,7 @@ _int32: Final = struct.Struct(">i")
 _uint64: Final = struct.Struct(">Q")
 _int64: Final = struct.Struct(">q")
 _interval: Final = struct.Struct(">iiq")
+_pack_int64, _unpack_int64 = _int64.pack, _int64.unpack
 
 
 def pack(obj: object) -> bytes:
@@ -149,13 +152,13 @@ def unpack(data: bytes | bytearray | memoryview, max_bytes: int | None = None, u
     try:
         found = _unpackb(
             data,
-            ext_hook=_restore,
+            ext_hook=restore,
             use_list=use_list,
             strict_map_key=False,
             unicode_errors="surrogatepass",
         )
         plain: Any = bytes(data) if type(data) is memoryview else data
-        return _with_ordered_floats(found) if plain.find(_NAN_BYTES) >= 0 else found  # `in` is slower
+        return _with_ordered_floats(found) if plain.find(NAN_BYTES) >= 0 else found  # `in` is slower
     except ProtocolError:
         raise
     except (ValueError, TypeError, OverflowError, RecursionError, struct.error, InvalidOperation, DataError) as problem:
@@ -182,7 +185,17 @@ def _extension(kind: int, data: bytes) -> Any:
 def _extend(value: object) -> Any:
     """What msgpack calls for a value that it does not know."""
     if isinstance(value, Decimal):
-        return _new_tuple(msgpack.ExtType, (DECIMAL, str(value).encode()))
+        return _new_tuple(_ExtType, (DECIMAL, str(value).encode()))
+    if type(value) is datetime and value.tzinfo is UTC:
+        return _new_tuple(_ExtType, (TIMESTAMPTZ, _pack_int64((value - _EPOCH_UTC) // _MICROSECOND)))
+    if type(value) is uuid.UUID:
+        return _new_tuple(_ExtType, (UUID, value.int.to_bytes(16)))
+    if type(value) is Jsonb:
+        return _new_tuple(_ExtType, (JSONB, write(value.root).encode()))
+    return _extend_other(value)
+
+
+def _extend_other(value: object) -> Any:
     if isinstance(value, TypedValue):
         definition = TYPES.by_name[value.type_name]
         assert definition.binary is not None
@@ -342,14 +355,14 @@ _text_record_packers: Final = Packers(default=_extend_with_text_records, unicode
 
 _RESTORERS: Final = {
     DECIMAL: _restore_decimal,
+    TIMESTAMPTZ: lambda data: _EPOCH_UTC + timedelta(0, 0, *_unpack_int64(data)),
+    UUID: lambda data: uuid.UUID(bytes=data),
+    JSONB: lambda data: Jsonb.parse(data.decode()),
     DATE: lambda data: date.fromordinal(_uint32.unpack(data)[0]),
     TIME: _restore_time,
-    TIMESTAMP: lambda data: _EPOCH + _MICROSECOND * _int64.unpack(data)[0],
-    TIMESTAMPTZ: lambda data: _EPOCH_UTC + _MICROSECOND * _int64.unpack(data)[0],
-    UUID: lambda data: uuid.UUID(bytes=data),
+    TIMESTAMP: lambda data: _EPOCH + timedelta(0, 0, *_unpack_int64(data)),
     BIG_INTEGER: _restore_big_integer,
     INTERVAL: lambda data: Interval(*_interval.unpack(data)),
-    JSONB: lambda data: Jsonb.parse(data.decode()),
     ARRAY: _restore_array,
     INET: Inet.from_bytes,
     RECORD: _restore_record,
@@ -360,8 +373,8 @@ _RESTORERS: Final = {
 }
 
 
-def _restore(kind: int, data: bytes) -> Any:
-    """What msgpack calls for an extension type."""
+def restore(kind: int, data: bytes) -> Any:
+    """Decode the value of an extension type."""
     restorer = _RESTORERS.get(kind)
     if restorer is None:
         raise ProtocolError(f"unknown extension type {kind}")

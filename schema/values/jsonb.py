@@ -11,10 +11,10 @@ Integers are `int`, and other numbers are `decimal.Decimal` with their scale. Th
 by length and then by bytes. U+0000 and lone surrogates are rejected. `MAX_DEPTH` limits the nesting.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from decimal import Decimal
 from functools import total_ordering
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError, DataError
@@ -35,6 +35,14 @@ from exdbsql.schema.values.numbers import format_double, integer_to_numeric
 _MAX_INT_BITS = 65_536
 """Longer integers are kept as Decimal, whose conversion to text takes linear time."""
 
+Layout = Mapping[str, int]
+"""The position of each key of an object, in the order of the keys."""
+
+NO_LAYOUT: Final[Layout] = {}
+"""Marks a stored document that has kept its root."""
+
+MISSING: Final = object()
+
 
 @total_ordering
 class Jsonb:
@@ -44,10 +52,13 @@ class Jsonb:
     ProgrammingError 42804 for other classes, and DataError for values that JSON does not have (NaN, U+0000).
     """
 
-    __slots__ = ("_root",)
+    # `_root` is the root, or the members of a stored object as a tuple (:mod:`exdbsql.schema.values.document_sharing`).
+    # It can become a tuple at any time, so each method reads it once. `_layout` is None until the document is stored.
+    __slots__ = ("_layout", "_root")
 
     def __init__(self, value: object) -> None:
         self._root = _normal(value, MAX_DEPTH)
+        self._layout: Any = None
 
     @classmethod
     def parse(cls, text: str) -> "Jsonb":
@@ -59,7 +70,14 @@ class Jsonb:
         """Wrap a value in the form of `root` without validation. Its dicts must have been sorted by `ordered`."""
         made = cls.__new__(cls)
         made._root = root
+        made._layout = None
         return made
+
+    def store_as(self, layout: Layout, root: Any) -> None:
+        """Replace the representation by an identical root with `NO_LAYOUT`, or by the members for a layout."""
+        if self._layout is None:  # another thread may have stored it
+            self._layout = layout
+            self._root = root
 
     @property
     def root(self) -> Any:
@@ -67,38 +85,57 @@ class Jsonb:
 
         The value is shared with the database. Do not modify it or return it to the application.
         """
-        return self._root
+        root = self._root
+        return dict(zip(self._layout, root)) if type(root) is tuple else root  # noqa: B905  the argument is slow
+
+    def member(self, key: str) -> Any:
+        """For operators: the node under a key of an object, or `MISSING`. It is faster than a lookup in `root`."""
+        root = self._root
+        if type(root) is tuple:
+            at = self._layout.get(key)
+            return MISSING if at is None else root[at]
+        return root.get(key, MISSING) if type(root) is dict else MISSING
+
+    def members(self) -> tuple[Collection[str], Collection[Any]] | None:
+        """For operators: the keys and the nodes of an object, or None for any other document."""
+        root = self._root
+        return (self._layout, root) if type(root) is tuple else (root, root.values()) if type(root) is dict else None
 
     @property
     def value(self) -> Any:
         """The document as plain Python values, a copy: dict, list, str, bool, int, Decimal or None."""
-        return _copy(self._root)
+        return _copy(self.root)
 
     def __getitem__(self, key: str | int) -> Any:
         """Member or element: a scalar as it is, an object or array as a Jsonb. Raises KeyError, IndexError, TypeError."""
-        if isinstance(self._root, (dict, list)):
-            return _handed_out(self._root[key])  # type: ignore[index]  # a key of the wrong kind raises TypeError
-        raise TypeError(f"a JSON {_kind(self._root)} has no members")
+        root = self._root
+        if isinstance(root, (tuple, dict, list)):
+            place = self._layout[key] if type(root) is tuple else key
+            return _handed_out(root[place])  # type: ignore[index]  # a key of the wrong kind raises TypeError
+        raise TypeError(f"a JSON {_kind(root)} has no members")
 
     def __iter__(self) -> Iterator[Any]:
         """The keys of an object; the elements of an array as `__getitem__` gives them."""
-        if isinstance(self._root, dict):
-            return iter(tuple(self._root))
-        if isinstance(self._root, list):
-            return iter([_handed_out(element) for element in self._root])
-        raise TypeError(f"a JSON {_kind(self._root)} has no members")
+        root = self.root
+        if isinstance(root, dict):
+            return iter(tuple(root))
+        if isinstance(root, list):
+            return iter([_handed_out(element) for element in root])
+        raise TypeError(f"a JSON {_kind(root)} has no members")
 
     def __len__(self) -> int:
         """Members of an object, elements of an array, characters of a string."""
-        if isinstance(self._root, (dict, list, str)):
-            return len(self._root)
-        raise TypeError(f"a JSON {_kind(self._root)} has no length")
+        root = self._root
+        if isinstance(root, (tuple, dict, list, str)):
+            return len(root)
+        raise TypeError(f"a JSON {_kind(root)} has no length")
 
     def __contains__(self, item: object) -> bool:
         """Whether an object has the key, or an array an element equal to `item`."""
-        if isinstance(self._root, dict):
-            return item in self._root
-        return isinstance(self._root, list) and Jsonb(item) in map(Jsonb.of_root, self._root)
+        root = self.root
+        if isinstance(root, dict):
+            return item in root
+        return isinstance(root, list) and Jsonb(item) in map(Jsonb.of_root, root)
 
     def __bool__(self) -> bool:
         """As of the plain Python value."""
@@ -106,10 +143,13 @@ class Jsonb:
 
     def get(self, key: str, default: Any = None) -> Any:
         """The member `key` of an object, or `default`."""
-        return self[key] if isinstance(self._root, dict) and key in self._root else default
+        node = self.member(key)
+        return default if node is MISSING else _handed_out(node)
 
     def __eq__(self, other: object) -> bool:
         if isinstance(other, Jsonb):
+            if type(self._root) is str:
+                return bool(self._root == other._root)
             return other is self or self._order() == other._order()
         if isinstance(other, (dict, list)):
             try:
@@ -125,12 +165,15 @@ class Jsonb:
         return hash(self._order())
 
     def _order(self) -> tuple[Any, ...]:
+        root = self._root
+        if type(root) is tuple:
+            return _object_key(self._layout, root)
         # For historical reasons PostgreSQL sorts an empty array at the top before everything.
-        return (-1,) if self._root == [] else _order_key(self._root)
+        return (-1,) if root == [] else _order_key(root)
 
     def __str__(self) -> str:
         """PostgreSQL's text output, e.g. ``{"a": [1, null]}``."""
-        return write(self._root)
+        return write(self.root)
 
     def __repr__(self) -> str:
         return f"Jsonb.parse({str(self)!r})"
@@ -160,7 +203,7 @@ def _kind(node: Any) -> str:
 
 def kind(document: Jsonb) -> str:
     """``jsonb_typeof``: object, array, string, number, boolean or null."""
-    return _kind(document.root)
+    return "object" if document.members() else _kind(document.root)
 
 
 def _order_key(node: Any) -> tuple[Any, ...]:
@@ -174,11 +217,15 @@ def _order_key(node: Any) -> tuple[Any, ...]:
     if isinstance(node, list):
         return (4, len(node), *map(_order_key, node))
     if isinstance(node, dict):
-        flat: list[Any] = [5, len(node)]
-        for key, member in node.items():
-            flat += ((1, key), _order_key(member))
-        return tuple(flat)
+        return _object_key(node, node.values())
     return (2, node)
+
+
+def _object_key(keys: Collection[str], members: Collection[Any]) -> tuple[Any, ...]:
+    flat: list[Any] = [5, len(keys)]
+    for pair in zip(keys, map(_order_key, members)):  # noqa: B905  the argument is slow
+        flat += pair
+    return tuple(flat)
 
 
 def _normal(value: object, depth: int) -> Any:
@@ -186,8 +233,9 @@ def _normal(value: object, depth: int) -> Any:
     if value is None or isinstance(value, bool):
         return value
     if isinstance(value, Jsonb):
-        require_levels(value.root, depth)
-        return value.root
+        root = value.root
+        require_levels(root, depth)
+        return root
     if isinstance(value, str):
         return check_text(str.__str__(value))
     if isinstance(value, int):

@@ -11,7 +11,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values import jsonb as documents
 from exdbsql.schema.values.json_text import write
-from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.jsonb import MISSING, Jsonb
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
@@ -28,10 +28,13 @@ def _step(node: Any, key: str | int) -> tuple[bool, Any]:
 
 def jsonb_get(document: Jsonb, key: str | int) -> Jsonb | None:
     """``document -> key``: a text for objects, a number for arrays."""
+    if isinstance(key, str):
+        node = document.member(key)
+        return None if node is MISSING else Jsonb.of_root(node)
     root = document.root
-    if isinstance(key, str) is not isinstance(root, dict):
+    if isinstance(root, dict):
         return None
-    if not isinstance(root, (dict, list)):
+    if not isinstance(root, list):
         return document if key in (0, -1) else None  # as if it were in an array
     found, node = _step(root, key)
     return Jsonb.of_root(node) if found else None
@@ -44,19 +47,25 @@ def node_text(node: Any) -> str | None:
 
 def jsonb_get_text(document: Jsonb, key: str | int) -> str | None:
     """``document ->> key``."""
+    if isinstance(key, str):
+        node = document.member(key)
+        return node if type(node) is str else None if node is MISSING else node_text(node)
     found = jsonb_get(document, key)
     return None if found is None else node_text(found.root)
 
 
 def _at_path(document: Jsonb, path: Sequence[str | None]) -> tuple[bool, Any]:
-    node = document.root
+    node: Any = document
     for key in steps(path):
         if key is None:
             return False, None
-        found, node = _step(node, key)
+        if node is document and (member := document.member(key)) is not MISSING:
+            node = member
+            continue
+        found, node = _step(document.root if node is document else node, key)
         if not found:
             return False, None
-    return True, node
+    return True, document.root if node is document else node
 
 
 def jsonb_path(document: Jsonb, path: Sequence[str | None]) -> Jsonb | None:
@@ -73,7 +82,13 @@ def jsonb_path_text(document: Jsonb, path: Sequence[str | None]) -> str | None:
 
 def jsonb_contains(document: Jsonb, other: Jsonb) -> bool:
     """``document @> other``."""
-    a, b = document.root, other.root
+    b = other.root
+    if b and type(b) is dict:
+        for key, wanted in b.items():
+            if (node := document.member(key)) is MISSING or not _contains(node, wanted):
+                return False
+        return True
+    a = document.root
     if isinstance(a, list) and not isinstance(b, (list, dict)):
         return any(_same(node, b) for node in a)
     return _contains(a, b)
@@ -104,10 +119,10 @@ def _same(a: Any, b: Any) -> bool:
 
 def jsonb_exists(document: Jsonb, key: str) -> bool:
     """``document ? key``: a key of an object, a string of an array, or the string itself."""
+    if members := document.members():
+        return key in members[0]
     root = document.root
-    if isinstance(root, (dict, list)):
-        return key in root if isinstance(root, dict) else any(isinstance(n, str) and n == key for n in root)
-    return bool(root == key)
+    return key in root if isinstance(root, list) else bool(root == key)
 
 
 def jsonb_exists_any(document: Jsonb, keys: Sequence[str | None]) -> bool:
