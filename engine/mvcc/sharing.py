@@ -61,7 +61,7 @@ _RULES: Final = {
 _ENUM: Final = ("type({v}) is EnumValue", "({v}.label, {v}.position)")
 _ARRAY: Final = ("type({v}) is Array and len({v}.elements) <= 16 and (key := exact_key({v}.elements))", "key")
 
-_NAMES: Final = {
+_NAMES: Final[dict[str, Any]] = {
     **{one.__name__: one for one in (Array, Decimal, EnumValue, Interval, Jsonb, UUID, date, datetime, time)},
     **{one.__name__: one for one in (exact_key, gc.is_tracked)},
     "UTC": UTC,
@@ -127,7 +127,7 @@ class Sharing:
 
     def many(self, rows: Iterable[Row]) -> list[Row]:
         """Return identical rows with shared values. An iterator is consumed in batches."""
-        rest, shared = iter(rows), []
+        rest, shared = iter(rows), list[Row]()
         untrack(shared)
         while batch := list(islice(rest, BATCH_ROWS)):
             for row in batch[-self.arriving % SAMPLE_EVERY :: SAMPLE_EVERY]:

@@ -37,7 +37,7 @@ _DOCUMENTS: Final = json.JSONDecoder(parse_float=Decimal)
 def unpack_array(data: bytes) -> Sequence[Any]:
     """Like `codec.unpack_tuples`, for an array of rows or keys."""
     found = _tried(data, _restored)
-    return codec.unpack_tuples(data) if found is None else found  # type: ignore[no-any-return]
+    return codec.unpack_tuples(data) if found is None else found
 
 
 def unpack_chunk(data: bytes) -> Any:
