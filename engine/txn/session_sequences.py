@@ -76,12 +76,11 @@ class _Queue(Iterator[int]):
     """An iterator to which values can be returned."""
 
     def __init__(self, values: Iterable[int]) -> None:
-        self.values = deque(values)
+        self.values: deque[int] = deque()
+        self._rest = iter(values)  # placeholders have no end
 
     def __next__(self) -> int:
-        if not self.values:
-            raise StopIteration
-        return self.values.popleft()
+        return self.values.popleft() if self.values else next(self._rest)
 
 
 class SessionValues:

@@ -49,6 +49,7 @@ from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.notifications import SessionNotifications
 from exdbsql.session.ordered_sequences import OrderedSequences, placeholders
 from exdbsql.session.priority import LONGEST_LEASE_S, TABLE_LOSSES, Losses
+from exdbsql.session.short_draws import Short, run_drawing
 from exdbsql.session.short_locks import FEW_KEYS, ShortLocks, may_be_thin
 
 ATTEMPTS: Final = 100
@@ -124,6 +125,13 @@ class SessionLocks(ShortLocks):
         return self.waits or self.losses is not None or self.ordered is not None
 
     # Statements
+
+    def run_drawing(
+        self, short: Short, locks: bool, planned: PlannedStatement, parameters: Any, transaction: Transaction
+    ) -> Any:
+        """Run a short form that calls nextval. Requires `ordered`."""
+        assert self.ordered is not None
+        return run_drawing(self.ordered, self._wanted if locks else None, short, planned, parameters, transaction)
 
     def run_planned(
         self, planned: PlannedStatement, transaction: Transaction, call: Callable[..., Any], values: Any, alone: bool

@@ -15,6 +15,7 @@ lock and publishes the change, so it needs no snapshot. Otherwise its last argum
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -65,13 +66,18 @@ def compile_write(
         return None
     if steps & LOCKS and catalog.table(table.name).deferrable_keys:
         return None
-    if steps == LOGS and any(isinstance(part, Call) and part.template == "random_uuid(txn)" for part in walk(change)):
-        return None  # only the general form repeats these values in a replay
     try:
         function = _Compiler(Module(catalog), change, signature, database, steps).function()
     except (NotShort, RecursionError, OperationalError):  # or the statement is nested too deeply
         return None
     return with_shortest_reals(function, [column.type for column in bound.columns])
+
+
+def _run_drawing(short: WriteFastPath, locks: bool, plan: Binding, parameters: Any, txn: Any) -> Any:
+    locker = txn.given_values.locker
+    if locker.ordered is None:
+        return short(plan, parameters, txn)
+    return locker.run_drawing(short, locks, plan, parameters, txn)
 
 
 class _Compiler(ChangeCompiler):
@@ -90,7 +96,7 @@ class _Compiler(ChangeCompiler):
         self.steps = steps
         self.in_transaction = not steps & COMMITS
         self.is_limited = database.memory_limit is not None
-        self.in_context = self.has_reads = False
+        self.in_context = self.has_reads = self.has_uuid = False
         self.rows.streams.scans = BriefScanCompiler(module, self.rows.streams)
         self.store = module.database.table(change.row.table.name)
         self.table = module.store(self.store.name)
@@ -120,6 +126,8 @@ class _Compiler(ChangeCompiler):
             writes = "dict.fromkeys(writes)" if isinstance(change, Delete) else "writes"
             count, buffering = "len(writes)", [f"txn.end_with_rows({self.table}, {writes})"]
             result = self._result(change.row, change.returning, "writes.values()")
+        if self.has_uuid and (self.steps == LOGS or (self._draws_in_cluster and self.proof.locks)):
+            raise NotShort  # only the general form repeats these values in a replay, or after a trial run
         if change.returning:  # it may fail, so it precedes the write
             lines.append(f"result = {result}")
         for child, deleted in self.cascaded.items():
@@ -139,7 +147,13 @@ class _Compiler(ChangeCompiler):
         lines = ["own = txn.by_table", *lines, *buffering] if self.in_transaction else self._committing(lines, writes)
         body = [*self._clocks(), *lines, f"return {outcome}"]
         last = "txn" if self.in_transaction else "session"
-        return self.signature.define(module, self.steps, last, body, in_context=self.in_context or module.numeric)
+        function = self.signature.define(module, self.steps, last, body, in_context=self.in_context or module.numeric)
+        return partial(_run_drawing, function, self.proof.locks) if self._draws_in_cluster else function
+
+    @property
+    def _draws_in_cluster(self) -> bool:
+        """Whether a client's statement may ask the leader for sequence values. A routine's caller arranges that."""
+        return bool(self.brief.drawn) and not (self.is_standalone or self.signature.is_nested)
 
     def _counting(self, is_one: bool) -> list[str]:
         """Lines that give up near the memory limit, where the general form counts exactly."""
@@ -157,7 +171,8 @@ class _Compiler(ChangeCompiler):
             return self.proof.unless("not session.locker.take(needs)")
         incoming = self.proof.links.incoming.get(self.store, ()) if isinstance(self.change, Delete) else ()
         children = "".join(f"{self.module.bind('child', reference.child)}, " for reference in incoming)
-        return self.proof.unless(f"needs and not txn.given_values.locker.lock(txn, needs, ({children}))")
+        refused = f"not txn.given_values.locker.lock(txn, needs, ({children}))"
+        return self.proof.unless(refused if self._draws_in_cluster else f"needs and {refused}")  # a trial must end here
 
     def _logging(self, outcome: str) -> list[str]:
         """Lines that add an entry to the log; see :mod:`exdbsql.session.read_committed`."""
@@ -177,6 +192,7 @@ class _Compiler(ChangeCompiler):
         if not (is_brief(parts, is_nested=self.signature.is_nested) and reads_few_rows(parts)):
             raise NotShort
         self.has_reads |= any(isinstance(part, Plan) for part in walk(parts))
+        self.has_uuid |= any(isinstance(part, Call) and part.template == "uuid4()" for part in walk(parts))
         self.in_context |= reads_context(parts) or any(isinstance(part, Aggregate) for part in walk(parts))
 
     def _clocks(self) -> list[str]:
@@ -263,8 +279,7 @@ class _Compiler(ChangeCompiler):
         return [*lines, "row = None", *self.proof.of_delete("old", self._deleted_from)]
 
     def _inserted(self, values: tuple[Expr, ...]) -> tuple[Expr, ...]:
-        """In a cluster nextval may wait, which only the statement of a routine can do in its short form."""
-        values = self.brief.rewritten(values, may_draw=self.is_standalone or self.signature.is_nested)
+        values = self.brief.rewritten(values, may_draw=True)
         self._require_brief(values)
         return values
 

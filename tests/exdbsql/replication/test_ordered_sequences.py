@@ -13,6 +13,7 @@ from exdbsql.cluster.locks.server import LockServer
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.session.consistency import Consistency
 from exdbsql.session.lock_batch import EAGER_STATEMENTS
+from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.routines.statements import NestedPlan
 from waiting import eventually
 
@@ -141,6 +142,24 @@ def test_values_travel_with_the_locks(cons, requests, sql):
     run(cons[0], sql, 10)
     assert requests == [messages.DRAW]
     assert run(cons[1], "SELECT max(id) = count(*) FROM child") == [True]
+
+
+@pytest.mark.patches
+@pytest.mark.parametrize("key", ["PRIMARY KEY", ""])
+def test_a_short_form_draws_with_its_locks_and_a_failed_one_takes_one_value(cons, requests, monkeypatch, key):
+    everywhere(cons, f"CREATE TABLE note (id serial {key}, code int UNIQUE)")
+    con, sql = cons[0], "INSERT INTO note (code) VALUES (?) RETURNING id"
+    assert [run(con, sql, code) for code in (1, 2)] == [[1], [2]]
+    eventually(lambda: not con.session.coordination.contested, "the DDL's table locks have ended")
+    requests.clear()
+    with monkeypatch.context() as patched:
+        patched.setattr(Pipeline, "_run_guarded", lambda *_: pytest.fail("the general form ran"))
+        assert [run(con, sql, code) for code in (3, None)] == [[3], [4]]
+    assert requests == [messages.DRAW] * 2
+    with pytest.raises(exdbsql.IntegrityError):
+        run(con, sql, 3)
+    assert run(con, sql, 6) == [6]
+    assert run(cons[1], "SELECT id FROM note ORDER BY id") == [1, 2, 3, 4, 6]
 
 
 def test_the_locks_that_came_with_a_value_are_held(cons):
