@@ -1,4 +1,4 @@
-"""The cluster-wide locks as application threads use them. Each call is work for the holder of the I/O lock."""
+"""The cluster-wide locks as threads and fibers use them. Each call is work for the node's event loop."""
 
 from collections.abc import Callable
 from typing import cast
@@ -69,4 +69,6 @@ class LockCalls:
 
     def _run_calls(self, _: Request) -> None:
         self.weak.run_calls()
-        self._listener.runtime.locks.service.flush()
+        service = self._listener.runtime.locks.service
+        if service.server is not None:  # a free lock is then granted before the caller waits
+            service.flush()

@@ -8,8 +8,9 @@ fails with :class:`CommitOutcomeUnknownError`, which carries the transaction id.
 from collections.abc import Callable
 from typing import Final
 
+from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.replica.replica import Replica
-from exdbsql.cluster.state_machine import Origin, transaction_id
+from exdbsql.cluster.state_machine import NOT_APPENDED, Origin, transaction_id
 from exdbsql.cluster.threads.request_queue import Submission
 from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
@@ -41,24 +42,26 @@ def _tell(waiter: Submission | Settle, result: object) -> None:
 
 
 class Proposals:
-    """The proposals of one replica. All calls come from whoever holds the I/O lock.
+    """The proposals of one replica. All calls come from the node's event loop.
 
     Attributes:
         ended_by: why this node's incarnation in its cluster ends, and nothing more is taken; "" before that.
+        submit_locked: proposes a commit that involves the lock server. It returns the number, or 0 for a refusal.
     """
 
     def __init__(self, replica: Replica) -> None:
         self.ended_by = ""
+        self.submit_locked: Callable[[bytes, CommitLocks], int] = lambda command, locks: 0
         self._replica = replica
         self._waiting: dict[int, Submission | Settle] = {}
-        self._asked: set[int] = set()  # numbers of what is no command
-        self._rounds: list[int] = []
+        self._rounds: set[int] = set()
+        """The last number of each group of submissions."""
 
     def submit(self, submissions: list[Submission]) -> None:
         """Give commands to the replica, or refuse them."""
         refusal = self._refusal()
         waiting = self._waiting
-        number = 0
+        last = 0
         for submission in submissions:
             if submission.done:
                 continue
@@ -66,14 +69,18 @@ class Proposals:
                 submission.settle(refusal)
                 continue
             try:
-                number = self._replica.submit(submission.command)
+                command, locks = submission.command, submission.locks
+                number = self._replica.submit(command) if locks is None else self.submit_locked(command, locks)
             except Error as error:
                 submission.settle(error)
                 continue
-            submission.number = number
+            if not number:
+                submission.settle(NOT_APPENDED)
+                continue
+            submission.number = last = number
             waiting[number] = submission
-        if number:
-            self._rounds.append(number)
+        if last:
+            self._rounds.add(last)
 
     @property
     def is_idle(self) -> bool:
@@ -83,10 +90,7 @@ class Proposals:
     @property
     def rounds(self) -> int:
         """How many groups of submissions are on their way: those whose last one has no outcome."""
-        rounds = self._rounds
-        while rounds and rounds[0] not in self._waiting:
-            rounds.pop(0)
-        return len(rounds)
+        return len(self._rounds)
 
     def _refusal(self) -> Error | None:
         if self.ended_by:
@@ -103,35 +107,17 @@ class Proposals:
             settle(error)
             return
         self._waiting[number] = settle
-        self._asked.add(number)
 
-    def settle(self, outcomes: list[tuple[int, object]], *, inline: bool = False) -> list[tuple[int, object]]:
-        """Deliver the replica's outcomes to their callers.
-
-        Args:
-            outcomes: by number.
-            inline: this is not the listener's thread.
-
-        Returns:
-            Those that are to be settled there, and still wait: what is no command has its answer dealt with by the
-                node.
-        """
-        deferred = []
+    def settle(self, outcomes: list[tuple[int, object]]) -> None:
+        """Deliver the replica's outcomes, by number, to their callers."""
         for number, result in outcomes:
-            if self._asked and number in self._asked:
-                if inline:
-                    deferred.append((number, result))
-                    continue
-                self._asked.discard(number)
-            waiter = self._waiting.get(number)
+            self._rounds.discard(number)
+            waiter = self._waiting.pop(number, None)
             if waiter is not None:
-                del self._waiting[number]
                 _tell(waiter, result)
-        return deferred
 
     def forget(self, number: int) -> bool:
         """Stop waiting for a proposal without withdrawing it. Return whether a caller was waiting."""
-        self._asked.discard(number)
         return self._waiting.pop(number, None) is not None
 
     def give_up(self, submission: Submission, why: str) -> None:
@@ -139,6 +125,7 @@ class Proposals:
         if submission.done:
             return
         self._waiting.pop(submission.number, None)
+        self._rounds.discard(submission.number)
         if submission.number == 0:  # still gathered by the window, which leaves out what is settled
             submission.settle(NoQuorumError(f"{why}; the transaction was not sent to any node"))
         else:
@@ -147,7 +134,7 @@ class Proposals:
     def give_up_all(self, why: str, definite: type[NoQuorumError] | type[ClusterStoppedError]) -> None:
         """Withdraw all proposals. Those that never left this node fail with the definite error."""
         waiting, self._waiting = self._waiting, {}
-        self._asked.clear()
+        self._rounds.clear()
         for number, waiter in waiting.items():
             _tell(waiter, self._last_word(number, why, definite))
 

@@ -183,7 +183,7 @@ class Runtime:
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
         self.departure = Departure(self)
         self.locks = NodeLockHost(self.ready_loop, self.levels, weak_locks, machine.sequences)
-        self.ready_loop.flush_locks = self._flush_locks
+        self.ready_loop.flush_locks = self.locks.service.flush
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
         self.contention_transfer = ContentionTransfer(self)
         self.reachability_transfer = ReachabilityTransfer(self)
@@ -230,11 +230,6 @@ class Runtime:
             known = core.known.get(member.node_id)
             if member.addr and member.node_id != self.node_id and (known is None or not known.addr):
                 core.learn_peer(member)
-
-    def _flush_locks(self) -> None:
-        if self.locks.service.client.awaits_position:
-            self.locks.service.client.advance()
-        self.locks.service.flush()
 
     # ---- life ----
 

@@ -1,4 +1,4 @@
-"""Runs a sequence server (cluster/locks/sequences.py) on a node's replica, under the I/O lock."""
+"""Runs a sequence server (cluster/locks/sequences.py) on a node's replica."""
 
 from collections.abc import Callable
 from functools import partial

@@ -12,24 +12,44 @@ Epoch = tuple[int, int]
 
 RESEND_TICKS: Final = 3
 
+_ARRAY: Final = b"\xdd"
+"""Begins msgpack's longest form of an array, which no single message has."""
+
 
 class Channel:
-    """One end of a channel. A packet holds the epoch, an acknowledgement, a sequence number and a message."""
+    """One end of a channel. A packet holds the epoch, an acknowledgement, a sequence number and data.
 
-    def __init__(self, epoch: Epoch, transmit: Callable[[list[Any]], object]) -> None:
+    The data is a message, or an array of messages if the peer accepts `batches`.
+
+    Attributes:
+        is_due: whether a queued message should leave in this turn. The others leave with it, or at the next tick.
+    """
+
+    def __init__(self, epoch: Epoch, transmit: Callable[[list[Any]], object], *, batches: bool) -> None:
         self.epoch = epoch
+        self.is_due = False
         self._transmit = transmit
+        self._batches = batches
+        self._queued: list[bytes] = []
         self._sent = self._received = self._stalled_ticks = 0
         self._owes_acknowledgement = False
         self._unacknowledged: deque[tuple[int, bytes]] = deque()
         self._early: dict[int, bytes] = {}
 
-    def send(self, message: Message) -> None:
-        """Send a message, and keep it until it is acknowledged."""
-        data = codec.pack(message)
-        self._sent += 1
-        self._unacknowledged.append((self._sent, data))
-        self._emit(self._sent, data)
+    def send(self, message: Message, is_urgent: bool = True) -> None:
+        """Queue a message for `flush`."""
+        self._queued.append(codec.pack(message))
+        self.is_due |= is_urgent
+
+    def flush(self) -> None:
+        """Send the queued messages, and keep them until they are acknowledged."""
+        queued, self._queued, self.is_due = self._queued, [], False
+        if self._batches and len(queued) > 1:
+            queued = [_ARRAY + len(queued).to_bytes(4, "big") + b"".join(queued)]
+        for data in queued:
+            self._sent += 1
+            self._unacknowledged.append((self._sent, data))
+            self._emit(self._sent, data)
 
     def receive(self, acknowledged: int, number: int, data: bytes) -> list[Message]:
         """Return the messages that a packet makes deliverable."""
@@ -39,10 +59,12 @@ class Channel:
         self._owes_acknowledgement |= number > 0
         if number > self._received:
             self._early[number] = data
-        messages = []
+        messages: list[Message] = []
         while self._received + 1 in self._early:
             self._received += 1
-            messages.append(codec.unpack_tuples(self._early.pop(self._received)))
+            data = self._early.pop(self._received)
+            content = codec.unpack(data, None, False)
+            messages += content if data[:1] == _ARRAY else (content,)
         return messages
 
     def tick(self) -> None:
@@ -52,6 +74,7 @@ class Channel:
             if self._stalled_ticks % RESEND_TICKS == 0:
                 for number, data in self._unacknowledged:
                     self._emit(number, data)
+        self.flush()
         if self._owes_acknowledgement:
             self._emit(0, b"")
 

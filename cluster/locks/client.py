@@ -2,9 +2,13 @@
 
 A grant carries the server's commit index. The session learns of the grant once its node has applied that position, so
 it sees what the previous holder committed.
+
+The server releases the locks of a commit as soon as its own node has applied that commit. The session's RELEASE then
+only confirms it, and waits for other messages to the server.
 """
 
 from collections.abc import Callable, Collection, Hashable, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from exdbsql.cluster.locks import messages
@@ -12,6 +16,7 @@ from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.sequences import UNORDERED, Drawn, Ticket
 from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, LockTable, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
+from exdbsql.cluster.state_machine import Origin
 
 
 class SequenceCall(NamedTuple):
@@ -31,6 +36,21 @@ class SequenceCall(NamedTuple):
     spaces: Sequence[Space] = ()
 
 
+@dataclass(slots=True)
+class CommitLocks:
+    """What a commit has to do with the locks of its transaction.
+
+    Attributes:
+        postponed: locks that the transaction has not taken, and that must be free when the commit enters the log.
+            If there are none, the commit releases the locks that the transaction holds.
+        has_ended: whether the session has stopped waiting for the commit. Its locks may then be of a later transaction.
+    """
+
+    owner: Owner
+    postponed: Sequence[LockRequest] = ()
+    has_ended: bool = False
+
+
 class LockClient:
     """The cluster-wide locks of one node's sessions.
 
@@ -41,20 +61,29 @@ class LockClient:
     """
 
     def __init__(
-        self, node_id: int, send: Callable[[Message], None], applied: Callable[[], int], weak: WeakLocks
+        self,
+        node_id: int,
+        send: Callable[[Message, bool], None],
+        applied: Callable[[], int],
+        status_of: Callable[[Origin], str],
+        weak: WeakLocks,
     ) -> None:
+        """`send` gets a message and whether it is urgent. `status_of` is `Replica.transaction_status`."""
         self.guarded: frozenset[Space] = frozenset()
         self.has_level_1_server = False
         self.on_lost: Callable[[LockRequest], None] = lambda request: None
         self._node_id = node_id
         self._send = send
         self._applied = applied
+        self._status_of = status_of
         self._weak = weak
         self._count = 0
         self._pending: dict[Owner, tuple[int, tuple[LockRequest, ...]]] = {}
         self._unapplied: dict[Owner, tuple[int, tuple[LockRequest, ...]]] = {}
         self._calls: dict[Owner, tuple[int, SequenceCall, Callable[[object], object]]] = {}
         self._contested: tuple[int, Collection[Hashable]] | None = None
+        self._committing: dict[Owner, Origin | None] = {}
+        """The proposals that end transactions, or None if the server will not release all their locks by itself."""
         self._held = LockTable()
 
     @property
@@ -67,9 +96,19 @@ class LockClient:
         self._count += 1
         self._pending[requests[0].owner] = (self._count, requests)
         if len(requests) == 1 or self.has_level_1_server:
-            self._send((messages.ACQUIRE, self._count, self._encode(requests[0])))
+            self._send((messages.ACQUIRE, self._count, messages.to_wire(requests[0], self.has_level_1_server)), True)
         else:
-            self._send((messages.ACQUIRE_ALL, self._count, tuple(map(self._encode, requests))))
+            self._send((messages.ACQUIRE_ALL, self._count, tuple(map(messages.to_wire, requests))), True)
+
+    def release_after(self, owner: Owner, origin: Origin) -> None:
+        """Let the server release the locks of a transaction if this proposal commits. `release` must still follow."""
+        if not self.has_level_1_server:
+            self._committing[owner] = origin
+            self._send((messages.RELEASE_AFTER, owner[1], origin.incarnation, origin.number), True)
+
+    def commit_if_free(self, requests: Sequence[LockRequest], proposal: Message) -> None:
+        """Send a proposal that depends on free locks. The log has the answer."""
+        self._send((messages.COMMIT_IF_FREE, tuple(map(messages.to_wire, requests)), proposal), True)
 
     def call(self, call: SequenceCall, notify: Callable[[object], object]) -> None:
         """Ask the sequence server. `notify` receives an error, or the answer, the granted locks and their outcome."""
@@ -80,24 +119,26 @@ class LockClient:
         self._calls[call.owner] = self._count, call, notify
         head = (call.owner[1], self._count, call.sequence_id, call.number)
         if call.ticket is None:
-            self._send((messages.DRAW, *head, tuple(map(self._encode, call.locks)), tuple(call.spaces)))
+            self._send((messages.DRAW, *head, tuple(map(self._encode, call.locks)), tuple(call.spaces)), True)
         else:
-            self._send((messages.GIVE_BACK, *head, call.ticket))
+            self._send((messages.GIVE_BACK, *head, call.ticket), True)
 
     def _encode(self, request: LockRequest) -> Message:
-        return messages.to_wire(request, for_level_1=self.has_level_1_server)
+        return messages.to_wire(request, self.has_level_1_server)
 
     def unlock(self, request: LockRequest) -> None:
         """See :meth:`LockTable.unlock`."""
         self._withdraw(request.owner)
         self._held.unlock(request)
-        self._send((messages.UNLOCK, self._encode(request), self._applied()))
+        self._send((messages.UNLOCK, self._encode(request), self._applied()), True)
 
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """See :meth:`LockTable.release`."""
         self._withdraw(owner)
         self._held.release(owner, session_ends)
-        self._send((messages.RELEASE, owner[1], session_ends, self._applied()))
+        origin = self._committing.pop(owner, None)
+        is_urgent = origin is None or session_ends or self._status_of(origin) != "committed"
+        self._send((messages.RELEASE, owner[1], session_ends, self._applied()), is_urgent)
 
     def _withdraw(self, owner: Owner) -> None:
         self._pending.pop(owner, None)
@@ -123,12 +164,23 @@ class LockClient:
             self._pending[owner] = entry
             for request in entry[1]:
                 self._held.unlock(request)
-        self._send((messages.RECLAIM, tuple(map(self._encode, self._held.held())), self._applied()))
+        self._reclaim()
         for _, requests in list(self._pending.values()):
             self.acquire(*requests)
         calls, self._calls = self._calls, {}
         for _, call, notify in calls.values():
             self.call(call, notify)
+
+    def _reclaim(self) -> None:
+        self._committing = dict.fromkeys(self._committing)
+        held: list[Message] = []
+        committing: list[Message] = []
+        for request in self._held.held():
+            may_be_released = request.owner in self._committing and not request.for_session
+            (committing if may_be_released and not self.has_level_1_server else held).append(self._encode(request))
+        if committing:
+            self._send((messages.RECLAIM_COMMITTING, tuple(committing)), True)
+        self._send((messages.RECLAIM, tuple(held), self._applied()), True)
 
     def close(self, error: Exception) -> None:
         """End all waits with an error, because the node leaves its cluster."""
@@ -166,7 +218,9 @@ class LockClient:
         held = self._weak.contest(tables, cluster_wide=True)
         for request in held:
             self._held.grant(request)
-        self._send((messages.REPORT, serial, tuple(map(self._encode, held)), self._applied()))
+            if request.owner in self._committing:
+                self._committing[request.owner] = None
+        self._send((messages.REPORT, serial, tuple(map(self._encode, held)), self._applied()), True)
         self._contested = position, tables
         self.advance()
 

@@ -47,6 +47,12 @@ GIVE_BACK: Final = 12
 """A session number, a request number, a sequence id, the number of unused values, and the ticket of their draw."""
 DRAWN: Final = 13
 """The answer to both: the session number, the request number, the result, and the commit index if locks were granted."""
+RELEASE_AFTER: Final = 14
+"""A session number, and the incarnation and number of the proposal that ends its transaction if it commits."""
+RECLAIM_COMMITTING: Final = 15
+"""It precedes RECLAIM, with the locks that an earlier server may have released after RELEASE_AFTER."""
+COMMIT_IF_FREE: Final = 16
+"""Lock requests, and a proposal that the leader appends only if none of them would wait. No lock is taken."""
 
 _LEVEL_1_MODES: Final = {
     **dict.fromkeys((NO_KEY_UPDATE, FOR_UPDATE, UPDATED, REPLACED), EXCLUSIVE),
@@ -54,7 +60,7 @@ _LEVEL_1_MODES: Final = {
 }
 
 
-def to_wire(request: LockRequest, *, for_level_1: bool = False) -> Message:
+def to_wire(request: LockRequest, for_level_1: bool = False) -> Message:
     """Encode a request without its node id. A server of level 1 gets the nearest mode that it knows, or no keys."""
     mode, keys = request.mode, request.order if len(request.order) == len(request.keys) else request.keys
     if for_level_1 and mode >= KEY_SHARE:

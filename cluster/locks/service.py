@@ -7,27 +7,23 @@ node serves its own sessions, and certification resolves the conflicts between n
 from collections import deque
 from collections.abc import Sequence
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 from exdbsql.cluster.locks.channel import Channel, Epoch, Message
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.sequences import SequenceServer
-from exdbsql.cluster.locks.server import LockServer
+from exdbsql.cluster.locks.server import LeaderLog, LockServer
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.schema.errors import ProtocolError
 
+_PACKET: Final = [int, int, int, int, bytes]
 
-class LockHost(Protocol):
+
+class LockHost(LeaderLog, Protocol):
     """The node services that :class:`LockService` uses."""
 
     def now(self) -> float:
         """A monotonic time in seconds."""
-
-    def applied(self) -> int:
-        """The log position that this node has applied."""
-
-    def position_for(self, node_id: int) -> int:
-        """Return the commit index, and make sure that the node learns it soon."""
 
     def has_weak_locks(self, node_id: int) -> bool:
         """Whether a node knows weak table locks and all row lock modes."""
@@ -40,10 +36,10 @@ class LockHost(Protocol):
 
 
 class LockService:
-    """One node's part in the lock protocol. Call `flush` after using `client`."""
+    """One node's part in the lock protocol. Call `flush` at the end of each turn."""
 
     def __init__(self, node_id: int, host: LockHost, weak: WeakLocks) -> None:
-        self.client = LockClient(node_id, self._to_server, host.applied, weak)
+        self.client = LockClient(node_id, self._to_server, host.applied, host.status_of, weak)
         self.server: LockServer | None = None
         self._node_id = node_id
         self._host = host
@@ -52,6 +48,8 @@ class LockService:
         self._clients: dict[int, Channel] = {}
         self._upstream: Channel | None = None
         self._own_messages: deque[Message] = deque()
+        self._is_due = False
+        """Whether the server has work for `flush`."""
 
     @property
     def epoch(self) -> Epoch | None:
@@ -70,7 +68,7 @@ class LockService:
         if self.server is None:
             self._upstream = None
             host, nodes = self._host, [self._node_id, *peers]
-            self.server = LockServer(host.now(), nodes, self._to_client, host.position_for, host.sequence_server(term))
+            self.server = LockServer(host.now(), nodes, self._to_client, host, host.sequence_server(term))
             self.server.connect(self._node_id)
             self.client.connect()
         for gone in self._clients.keys() - peers:
@@ -78,9 +76,12 @@ class LockService:
         for peer in peers:
             if peer not in self._clients:
                 self._serial += 1
-                self._clients[peer] = Channel((term, self._serial), partial(self._host.transmit, peer))
+                self._clients[peer] = self._channel(peer, (term, self._serial))
                 self.server.connect(peer, has_weak_locks=self._host.has_weak_locks(peer))
         self.flush()
+
+    def _channel(self, peer: int, epoch: Epoch) -> Channel:
+        return Channel(epoch, partial(self._host.transmit, peer), batches=self._host.has_weak_locks(peer))
 
     def _stop_server(self, term: int) -> None:
         if self.server is not None and self.server.sequences is not None:
@@ -95,6 +96,7 @@ class LockService:
         if self._clients.pop(node_id, None) is not None and self.server is not None:
             self.server.table.now = self._host.now()
             self.server.disconnect(node_id)
+            self._is_due = True
             self.flush()
 
     def tick(self) -> None:
@@ -105,15 +107,16 @@ class LockService:
         if self.server is not None:
             self.server.table.now = self._host.now()
             self.server.tick()
+            self._is_due = True
             self.flush()
 
     def receive(self, sender: int, packet: list[Any]) -> None:
         """Handle a peer's packet. Raises ProtocolError if it is malformed."""
-        if list(map(type, packet)) != [int, int, int, int, bytes]:
+        if [*map(type, packet)] != _PACKET:
             raise ProtocolError("malformed lock frame")
         try:
             self._receive(sender, (packet[0], packet[1]), packet[2:])
-        except (TypeError, ValueError) as problem:
+        except (TypeError, ValueError, LookupError) as problem:
             raise ProtocolError(f"malformed lock message: {problem}") from problem
 
     def _receive(self, sender: int, epoch: tuple[int, int], content: list[Any]) -> None:
@@ -125,23 +128,27 @@ class LockService:
                 self.server.table.now = self._host.now()
                 for message in channel.receive(*content):
                     self.server.receive(sender, message)
-                self.flush()
+                self._is_due = True
             return
         opens = epoch[0] == self._term and content[:2] == [0, 1]  # the first packet of a server
         if opens and (self._upstream is None or epoch > self._upstream.epoch):
-            self._upstream = Channel(epoch, partial(self._host.transmit, sender))
-            for message in self._upstream.receive(*content):
-                self.client.receive(message)
+            self._upstream = self._channel(sender, epoch)
             self.client.connect(to_level_1=not self._host.has_weak_locks(sender))
-        elif self._upstream is not None and epoch == self._upstream.epoch:
+        if self._upstream is not None and epoch == self._upstream.epoch:
             for message in self._upstream.receive(*content):
                 self.client.receive(message)
 
     def flush(self) -> None:
-        """Let the local server handle this node's messages, and announce changes of the guarded spaces."""
+        """Draw the consequences of applied entries, serve this node's own messages, and send one packet to each peer."""
         server = self.server
-        if server is None:
-            return
+        while server is not None and ((server.committing and server.release_committed()) or self._is_due):
+            self._serve(server)
+        if self.client.awaits_position:
+            self.client.advance()
+        if self._upstream is not None and self._upstream.is_due:
+            self._upstream.flush()
+
+    def _serve(self, server: LockServer) -> None:
         server.table.now = self._host.now()
         server.end_contests()
         while self._own_messages:
@@ -151,15 +158,21 @@ class LockService:
         if announcement is not None:
             for node_id in (self._node_id, *self._clients):
                 self._to_client(node_id, announcement)
+        self._is_due = False
+        for channel in self._clients.values():
+            if channel.is_due:
+                channel.flush()
 
-    def _to_server(self, message: Message) -> None:
+    def _to_server(self, message: Message, is_urgent: bool) -> None:
         if self.server is not None:
             self._own_messages.append(message)
+            self._is_due = True
         elif self._upstream is not None:
-            self._upstream.send(message)
+            self._upstream.send(message, is_urgent)
 
     def _to_client(self, node_id: int, message: Message) -> None:
         if node_id == self._node_id:
             self.client.receive(message)
         elif node_id in self._clients:
             self._clients[node_id].send(message)
+            self._is_due = True

@@ -198,10 +198,17 @@ class LockTable:
 
     def acquire_if_free(self, requests: list[LockRequest]) -> bool:
         """Grant all the requests if none of them would wait. Otherwise grant none."""
-        if any(self._holders(request) or (self._waiting and self._ahead(request)) for request in requests):
+        if not self.are_free(requests):
             return False
         for request in requests:
             self.acquire(request)
+        return True
+
+    def are_free(self, requests: list[LockRequest]) -> bool:
+        """Whether none of the requests would wait."""
+        for request in requests:
+            if (request.space in self._held and self._holders(request)) or (self._waiting and self._ahead(request)):
+                return False
         return True
 
     def is_free(self, owner: Owner, space: Space, key: Hashable) -> bool:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.cluster.core.entries import Proposal
+from exdbsql.cluster.core.entries import COMMAND, READ_MARK, Proposal
 
 BATCH_BYTES: Final = 1 << 20
 
@@ -12,14 +12,15 @@ class Outbox:
 
     Attributes:
         unsettled: number -> (kind, data), for what is proposed and not settled or withdrawn.
+        conditional: those of them that `add_conditional` has numbered.
         next_number: the number that the next proposal gets.
     """
 
     def __init__(self) -> None:
         self.unsettled: dict[int, tuple[int, bytes]] = {}
+        self.conditional: set[int] = set()
         self.next_number = 1
         self._sent_up_to = 0
-        self._ever_sent = 0
         self._route = (-1, -1)
         self._since_ms = 0
         self._stuck_at = 0
@@ -30,6 +31,12 @@ class Outbox:
         self.unsettled[number] = (kind, data)
         return number
 
+    def add_conditional(self, data: bytes) -> Proposal:
+        """Number a command that the caller sends itself. It is never resent: a read mark takes its number instead."""
+        number = self.add(READ_MARK, b"")
+        self.conditional.add(number)
+        return Proposal(COMMAND, number, self._low(), data)
+
     def reserve(self) -> int:
         """A number for an entry that this node appends itself and does not wait for."""
         number = self.next_number
@@ -38,41 +45,34 @@ class Outbox:
 
     def settle(self, number: int) -> bool:
         """Remove a proposal that has an outcome, and return whether it was still awaited."""
+        self.conditional.discard(number)
         return self.unsettled.pop(number, None) is not None
 
     def withdraw(self, number: int) -> bool:
         """Stop proposing it. Whether it surely never left this node."""
-        known = self.unsettled.pop(number, None) is not None
-        return known and number > self._ever_sent
+        has_left = number <= self._sent_up_to or number in self.conditional
+        return self.settle(number) and not has_left
 
     def take(self, route: tuple[int, int], now_ms: int, retry_ms: int) -> list[Proposal]:
         """What is to be sent now along this route (leader, term).
 
         Everything unsettled when the route is new, or when nothing was settled for `retry_ms`; else what is new.
         """
-        if route != self._route:
-            self._route = route
-            self._sent_up_to = 0
-            self._since_ms = now_ms
-        elif self._sent_up_to and self.unsettled and now_ms >= self._since_ms + retry_ms:
-            oldest = next(iter(self.unsettled))
-            self._since_ms = now_ms
-            if oldest <= self._stuck_at:
-                self._sent_up_to = 0
-            self._stuck_at = oldest
-        if self._sent_up_to >= self.next_number - 1:
+        unsettled, resends = self.unsettled, route != self._route
+        if resends:
+            self._route, self._since_ms = route, now_ms
+        elif self._sent_up_to and unsettled and now_ms >= self._since_ms + retry_ms:
+            oldest = next(iter(unsettled))
+            resends = oldest <= self._stuck_at
+            self._since_ms, self._stuck_at = now_ms, oldest
+        if self._sent_up_to >= self.next_number - 1 and not resends:
             return []
-        low = self._low()
-        unsettled = self.unsettled
-        if self._sent_up_to == 0:
-            numbers = list(unsettled)
-        else:
-            numbers = [n for n in range(self._sent_up_to + 1, self.next_number) if n in unsettled]
-        self._sent_up_to = self._ever_sent = self.next_number - 1
-        proposals = []
-        for number in numbers:
-            kind, data = unsettled[number]
-            proposals.append(Proposal(kind, number, min(low, number - 1), data))
+        low, proposals = self._low(), []
+        for number in unsettled if resends else range(self._sent_up_to + 1, self.next_number):
+            if resends or (number in unsettled and number not in self.conditional):
+                kind, data = unsettled[number]
+                proposals.append(Proposal(kind, number, low, data))
+        self._sent_up_to = self.next_number - 1
         return proposals
 
     def _low(self) -> int:

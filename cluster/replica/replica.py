@@ -52,7 +52,7 @@ from exdbsql.cluster.replica.deduplication import Deduplicator
 from exdbsql.cluster.replica.fencing import OwnIncarnation
 from exdbsql.cluster.replica.outbox import Outbox, batches
 from exdbsql.cluster.replica.status import QuorumCount, ReplicaStatus, count_of, status_of
-from exdbsql.cluster.state_machine import Origin, StateMachine, transaction_id
+from exdbsql.cluster.state_machine import NOT_APPENDED, Origin, StateMachine, transaction_id
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, OperationalError, ProtocolError
 
@@ -207,6 +207,37 @@ class Replica:
         """
         return self._submit(COMMAND, command)
 
+    def submit_conditional(self, command: bytes) -> Proposal:
+        """Like `submit`, but the caller brings the proposal to the leader, for `append_conditional`.
+
+        The outcome is `NOT_APPENDED` if the leader refuses it, or if it is lost: a read mark with the same number then
+        reaches the log first, and only the first entry with a number counts (R4).
+        """
+        self._check_may_submit()
+        self._route_proposals(even_none=True)  # a new route must not resend this one
+        return self._outbox.add_conditional(command)
+
+    def append_conditional(self, node_id: int, incarnation: int, proposal: Proposal, is_admitted: bool) -> int:
+        """If this node leads, append a conditional proposal or its refusal. Return the position, or 0."""
+        core = self.core
+        if not core.leading.accepts():
+            return 0
+        self._dirty = True
+        kind, data = (COMMAND, proposal.data) if is_admitted else (READ_MARK, b"")
+        core.append(Entry(core.term, kind, node_id, incarnation, proposal.number, proposal.low, data))
+        if node_id != core.id:
+            core.leading.expect(node_id)
+        return core.log.last_index
+
+    def hasten(self, node_id: int, index: int) -> bool:
+        """If this node leads, tell a follower as soon as `index` is committed. Return whether it has yet to hear."""
+        progress = self.core.leading.progress.get(node_id)
+        if progress is None or progress.sent_commit >= index:
+            return False
+        self._dirty = True
+        self.core.leading.hasten(node_id, index)
+        return True
+
     def submit_barrier(self) -> int:
         """Outcome None when every member of the list has entered its own barrier."""
         return self._submit(MEETING, _ENTER)
@@ -247,6 +278,10 @@ class Replica:
         self.core.reads.begin(token, now_ms)
 
     def _submit(self, kind: int, data: bytes) -> int:
+        self._check_may_submit()
+        return self._outbox.add(kind, data)
+
+    def _check_may_submit(self) -> None:
         if self.core.phase in ENDED or self._detached:
             why = f"it is {self.core.phase}" if self.core.phase in ENDED else "it is leaving its cluster"
             raise ClusterStoppedError(f"this node takes no more proposals: {why}")
@@ -258,7 +293,6 @@ class Replica:
                 retryable=True,
             )
         self._dirty = True
-        return self._outbox.add(kind, data)
 
     def withdraw(self, number: int) -> bool:
         """Give up waiting. True: it never left this node, and surely was not and never will be carried out.
@@ -389,14 +423,14 @@ class Replica:
 
     # ---- proposals ----
 
-    def _route_proposals(self) -> None:
+    def _route_proposals(self, *, even_none: bool = False) -> None:
         """To whoever leads; into the own log if that is this node."""
         core = self.core
         if core.leader is None or core.phase not in IN_CLUSTER:
             return
         if not self._own.may_propose:
             self._begin_incarnation()
-        elif not self._outbox.unsettled:
+        elif not (self._outbox.unsettled or even_none):
             return
         elif core.role == LEADER:
             if core.leading.accepts():
@@ -508,7 +542,8 @@ class Replica:
             if self._stop_index is None and self._is_stopped():
                 self._stop_index = index
         else:
-            self._settle(entry.node_id, entry.incarnation, entry.number, None)
+            result = NOT_APPENDED if entry.number in self._outbox.conditional else None
+            self._settle(entry.node_id, entry.incarnation, entry.number, result)
 
     def _exit(self, entry: Entry, number: int, entered: bool) -> None:
         """A barrier is given up; if its own entry has not come by now, it comes too late."""
@@ -612,7 +647,7 @@ class Replica:
         id_, incarnation = self.config.node_id, self.config.incarnation
         is_over = self._duplicates.is_over(id_, incarnation)
         for number, (kind, _) in list(self._outbox.unsettled.items()):
-            origin = Origin(id_, incarnation, number)
+            origin, kind = Origin(id_, incarnation, number), COMMAND if number in self._outbox.conditional else kind
             if not self._duplicates.settled(origin) or self._agreements.is_waiting(origin):
                 continue
             if is_over and kind != COMMAND:
@@ -630,6 +665,8 @@ class Replica:
         name = transaction_id(origin)
         if status == "committed":
             return None
+        if status == "void" and origin.number in self._outbox.conditional:
+            return NOT_APPENDED
         if status == "void":
             return OperationalError(
                 "the transaction was aborted; the reason is unknown because this node lagged or proposed it too late",

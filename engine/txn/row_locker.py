@@ -1,7 +1,7 @@
 """The interface between SELECT ... FOR UPDATE and a session's row locks."""
 
 from collections.abc import Collection, Sequence
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.table import TableStore
@@ -30,6 +30,9 @@ class RowLocker(Protocol):
 
     def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
         """Lock all the rows without waiting, or return False and lock none. `skips` means SKIP LOCKED."""
+
+    def for_commit(self) -> Any:
+        """What a replicated commit asks of the cluster's lock server, or None."""
 
     def lock_sequence(self, sequence_id: int) -> None:
         """With waiting locks, wait for uncommitted DDL on a sequence."""

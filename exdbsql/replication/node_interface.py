@@ -1,7 +1,7 @@
 """The interface that a database needs from its cluster node. Tests implement it with a model."""
 
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Protocol
 
 from exdbsql.replication import early_data
 
@@ -9,7 +9,7 @@ from exdbsql.replication import early_data
 class Node(Protocol):
     """A part of :class:`~exdbsql.cluster.host.node.ClusterNode`."""
 
-    def submit(self, command: bytes, *, unheard: Callable[[object], object] | None = None) -> object:
+    def submit(self, command: bytes, *, unheard: Callable[[object], object] | None = None, locks: Any = None) -> object:
         """Propose a command and return its result. If the caller is interrupted, `unheard` is notified."""
         ...
 

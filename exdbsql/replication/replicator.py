@@ -23,8 +23,9 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.cluster.features import LEVEL_2_DDL
+from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
-from exdbsql.cluster.state_machine import Origin
+from exdbsql.cluster.state_machine import NOT_APPENDED, Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
 from exdbsql.cluster.threads.fibers import Fibers, holding, within_statement
 from exdbsql.common.forking import let_go
@@ -53,7 +54,14 @@ from exdbsql.replication.state_machine import (
     transaction_command,
     with_notifications,
 )
-from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
+from exdbsql.schema.errors import (
+    ClusterError,
+    CommitOutcomeUnknownError,
+    ConflictError,
+    Error,
+    IntegrityError,
+    NoQuorumError,
+)
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
 
@@ -296,6 +304,20 @@ class Replication:
             CommitOutcomeUnknownError: cannot be known yet; :meth:`transaction_status` resolves it.
             ClusterStoppedError: the runtime has stopped; not committed.
         """
+        locker = transaction.given_values.locker
+        locks: CommitLocks | None = None if locker is None or transaction.catalog is not None else locker.for_commit()
+        if locks is None or not locks.postponed:
+            self._commit(transaction, sent, locks)
+            return
+        if self._detachment is not None or not goes_through_log(transaction):
+            transaction.rollback()
+            raise _needs_locks()
+        try:
+            self._commit(transaction, sent, locks)
+        except IntegrityError as error:  # a concurrent commit has caused it, so another run may not
+            raise _needs_locks() from error
+
+    def _commit(self, transaction: Transaction, sent: Sent | None, locks: CommitLocks | None) -> None:
         name = commit_ids.current.get()
         is_local = self._detachment is not None or not (goes_through_log(transaction) or sent is not None)
         ahead = None if self.log.early is None else self.log.early.take(transaction)
@@ -343,7 +365,9 @@ class Replication:
             if self.log.early is not None:
                 self.log.early.drop(ahead)
             raise
-        outcome = self._submit(command, token)
+        outcome = self._submit(command, token, locks)
+        if outcome is NOT_APPENDED:
+            outcome = _needs_locks()
         if outcome is not None and isinstance(outcome, Error):
             self._settle(token, committed=False)
             raise outcome
@@ -380,27 +404,30 @@ class Replication:
         self._places[token] = place
         return place
 
-    def _submit(self, command: bytes, token: bytes) -> object:
+    def _submit(self, command: bytes, token: bytes, locks: CommitLocks | None) -> object:
         """Propose, and keep or drop what was prepared as the outcome says.
 
         An interrupt (Ctrl-C, a cancelled task) in between leaves it prepared: the entry may be on its way, and its turn comes in `apply`, or
         in `_end_unheard`.
         """
         try:
-            return self.node.submit(command, unheard=lambda outcome: self._end_unheard(token, outcome))
+            return self.node.submit(command, unheard=partial(self._end_unheard, token), locks=locks)
         except CommitOutcomeUnknownError as error:
             self._unknown[error.transaction_id] = token
             raise
         except Error:
             self._settle(token, committed=False)
             raise
+        finally:
+            if locks is not None:
+                locks.has_ended = True
 
     def _end_unheard(self, token: bytes, outcome: object) -> None:
         """The end of a commit that nobody waits for any more."""
         if isinstance(outcome, CommitOutcomeUnknownError):
             self._unknown[outcome.transaction_id] = token
         else:
-            self._settle(token, committed=not isinstance(outcome, Error))
+            self._settle(token, committed=not (outcome is NOT_APPENDED or isinstance(outcome, Error)))
 
     def _settle(self, token: bytes, *, committed: bool) -> None:
         """The outcome is known. `apply` has met it already, unless it never came, or came in another node's snapshot."""
@@ -509,6 +536,10 @@ class Replication:
             prepared = self._prepared.pop(token, None)
             if prepared is not None:
                 self._engine.abort_prepared(prepared)
+
+
+def _needs_locks() -> ConflictError:
+    return ConflictError("another transaction has locked or changed a row of this statement")
 
 
 def goes_through_log(transaction: Transaction) -> bool:

@@ -14,7 +14,7 @@ from time import monotonic, time
 from typing import Any, Final
 
 from exdbsql.cluster.host.lock_calls import LockCalls
-from exdbsql.cluster.locks.client import SequenceCall
+from exdbsql.cluster.locks.client import CommitLocks, SequenceCall
 from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.locks.weak import WeakHolder
 from exdbsql.cluster.threads.request_queue import Call
@@ -32,6 +32,12 @@ POLL_S: Final = 0.05
 
 MIXED_WAIT_S: Final = 10.0
 """The longest wait for a node-local lock while holding a cluster-wide one. Neither lock table sees such a deadlock."""
+
+MOST_POSTPONED: Final = 32
+"""The most keys whose locks a statement leaves to its commit."""
+
+LONGEST_BACKOFF: Final = 63
+"""The most statements that take their locks at once after commits without locks have failed."""
 
 _NO_LOCK: Final = ("none",)
 """The space of a request that stands for another wait for the leader."""
@@ -52,6 +58,8 @@ class LockOwner:
         in_routine: whether a routine is running. Its statements share the timeout and cancellation of the outer one.
         on_wait: called when a wait begins.
         while_waiting: called repeatedly during a wait for a lock, or None.
+        verifies: whether the session may hold table or advisory locks, which a commit must verify.
+        postponed: the locks that an autocommit statement has left to its commit.
         ended_by: the error with which the loss of a lock has ended the session, or None.
         lock_timeout_s, statement_timeout_s: the settings, or infinity.
     """
@@ -65,6 +73,9 @@ class LockOwner:
         self.active = False
         self.counters = DatabaseCounters()
         self.awaited: tuple[LockRequest, float] | None = None
+        self.verifies = False
+        self.postponed: Sequence[LockRequest] = ()
+        self._backoff = self._eager_statements = 0
         self.ended_by: Error | None = None
         self.lock_timeout_s = self.statement_timeout_s = inf
         self._running, self._is_sequence = running, is_sequence
@@ -196,6 +207,37 @@ class LockOwner:
                 elif not self._acquire((cluster_wide and cluster) or self._local, [request]):
                     return False
         return cluster is None or not remote or self._acquire(cluster, remote)
+
+    def postpone(self, wanted: Iterable[Wanted]) -> bool:
+        """Try to leave all row locks of an autocommit statement to its commit, which saves a round trip.
+
+        The leader appends that commit only if the locks are free, and certification checks that the rows are unchanged.
+        Otherwise it fails with a conflict. The caller must then call `back_off` and run the statement with locks.
+        """
+        if self._eager_statements:
+            self._eager_statements -= 1
+            return False
+        cluster, requests, size = self.manager.cluster, [], 0
+        if cluster is None or self._journal or cluster.client.has_level_1_server:
+            return False
+        for space, keys, mode, cluster_wide in wanted:
+            size += len(keys)
+            if not cluster_wide or mode == PROBE or size > MOST_POSTPONED:
+                return False
+            requests.append(LockRequest(self.owner, space, tuple(keys), mode))
+        self.postponed, self.active = requests, True
+        return True
+
+    def back_off(self) -> None:
+        """A commit with postponed locks has failed. If that recurs, the next statements take their locks at once."""
+        self.postponed = ()
+        self._eager_statements, self._backoff = self._backoff, min(2 * self._backoff + 1, LONGEST_BACKOFF)
+
+    def for_commit(self) -> CommitLocks | None:
+        """What a replicated commit asks of the lock server. If it succeeds, the caller must end the transaction."""
+        if self.postponed or (len(self._used) > (self._local in self._used) and not self.verifies):
+            return CommitLocks(self.owner, self.postponed)
+        return None
 
     def _acquire(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
         self.active = True
@@ -360,6 +402,8 @@ class LockOwner:
                 own.needs.clear()
                 own.copied = 0
         self.weak.clear()
+        if self.postponed:
+            self.postponed, self._backoff = (), self._backoff // 2
         if self.contested or self._holder.registered:
             for _, cluster_wide in self.manager.weak.to_release(self._holder):
                 self._used.add((cluster_wide and self.manager.cluster) or local)

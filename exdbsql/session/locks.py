@@ -73,7 +73,6 @@ class SessionLocks(ShortLocks):
         waits: whether `row_locks` is ``wait``.
         notifications: the session's notifications, which are undone together with the locks.
         conflicts: the node's conflict counts by table ID.
-        verifies: whether the session may hold table or advisory locks, which a commit must verify.
         checks_commit: whether `verifies` may be set, or the transaction has selected rows.
         guarded: false if `before_commit` may be skipped.
         losses: the recent conflicts, or None.
@@ -102,7 +101,7 @@ class SessionLocks(ShortLocks):
         self.effects: list[Callable[[], object]] = []
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self._counted: weakref.ref[ConflictError] | None = None
-        self.verifies = self.checks_commit = False
+        self.checks_commit = False
         self.waits = False
         self.ordered: OrderedSequences | None = None
         self.guarded = manager.may_guard
@@ -478,6 +477,9 @@ class SessionLocks(ShortLocks):
 
         A routine with waiting locks gets no priority, which would lock its rows in another order than it does itself.
         """
+        if self.postponed:  # the statement will wait for its locks, so it needs no priority
+            self.back_off()
+            return
         self.count_conflict(conflict)
         if self.position:
             self._unlock_some(0, lambda request: request.keys if request.mode & IMPLICIT else set())

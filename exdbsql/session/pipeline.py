@@ -178,6 +178,7 @@ class Pipeline:
         try:
             if planned.dictionary is not self._plans.catalog.dictionary:
                 raise DefinitionsChanged
+            locks.commits_next = True
             outcome = short(planned, parameters, transaction) if transaction.is_plain else None
             if outcome is None and locks.outdated:
                 transaction.refresh()
@@ -193,6 +194,7 @@ class Pipeline:
                 self._before_snapshot(planned)
             return None
         finally:
+            locks.commits_next = False
             transaction.end()
 
     # The steps before the snapshot

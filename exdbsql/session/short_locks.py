@@ -27,14 +27,16 @@ class ShortLocks(LockOwner):
 
     Attributes:
         batch: the postponed locks of the running statement's routines, or None.
+        commits_next: whether the running short form is a whole transaction, which can run again after a conflict.
         outdated: the locks of a short form that gave up because its rows had changed, or None.
     """
 
-    __slots__ = ("_attempt_from", "_engine", "_is_standalone", "_repeated", "batch", "outdated")
+    __slots__ = ("_attempt_from", "_engine", "_is_standalone", "_repeated", "batch", "commits_next", "outdated")
 
     def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
         super().__init__(manager, running, lambda one: engine.dictionary.sequence_by_id(one) is not None)
         self.batch: LockBatch | None = None
+        self.commits_next = False
         self.outdated: list[Need] | None = None
         self._engine, self._is_standalone = engine, manager.is_standalone
         self._repeated: list[Need] | None = None
@@ -54,8 +56,11 @@ class ShortLocks(LockOwner):
             self.batch.needs.add_short(needs)
             return True
         else:
+            wanted = self._wanted(grouped(needs))
+            if self.commits_next and are_unchanged(transaction, needs, children) and self.postpone(wanted):
+                return True
             self.begin_statement()
-            self.acquire_all(self._wanted(grouped(needs)))
+            self.acquire_all(wanted)
         if transaction.snapshot == engine.head[0] or are_unchanged(transaction, needs, children):
             self._attempt_from = None
             return True

@@ -125,7 +125,7 @@ class ModelNode:
     def place(self) -> tuple[int, int]:
         return 7, len(self.log.entries)
 
-    def submit(self, command: bytes, *, unheard: Callable[[object], object] | None = None) -> object:
+    def submit(self, command: bytes, *, unheard: Callable[[object], object] | None = None, locks=None) -> object:
         self.require_quorum()
         self.count += 1
         if self.log.interrupt:

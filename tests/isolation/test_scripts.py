@@ -91,7 +91,7 @@ class ModelNode:
         self.applied = len(self.log.entries)
         return outcome
 
-    def submit(self, command: bytes, *, unheard: Callable[[object], object] | None = None) -> object:
+    def submit(self, command: bytes, *, unheard: Callable[[object], object] | None = None, locks=None) -> object:
         return self.log.append(Origin(self.node_id, 1, next(self.numbers)), command)
 
     def ask(self, command: bytes) -> object:

@@ -5,8 +5,10 @@ import pytest
 from exdbsim.checks import Violation
 from exdbsim.lock_world import AdvisoryWorld, LockWorld
 from exdbsql.cluster.locks.channel import Channel
+from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import LockTable
+from exdbsql.cluster.replica.outbox import Outbox
 
 
 @pytest.mark.parametrize("seed", [*range(10), 109, 127])
@@ -25,16 +27,63 @@ def test_many_seeds(first):
     ("target", "method", "result", "symptom"),
     [
         (LockServer, "_note_applied", None, "lost a conflict"),
+        (LockTable, "are_free", True, "lost a conflict"),
         (LockTable, "held", (), "both hold|lost a conflict"),
         (LockTable, "release_node", None, "wait for ever|locks remain"),
         (LockTable, "_resolve_cycles", None, "wait for ever"),
         (Channel, "tick", None, "wait for ever|locks remain"),
     ],
-    ids=["stale grant", "no reclaim", "dead node keeps locks", "no deadlock detection", "no retransmission"],
+    ids=[
+        "stale grant",
+        "unchecked commit",
+        "no reclaim",
+        "dead node keeps locks",
+        "no deadlock detection",
+        "no retransmission",
+    ],
 )
 def test_a_broken_rule_is_detected(monkeypatch, target, method, result, symptom):
     monkeypatch.setattr(target, method, lambda *_: result)
     with pytest.raises(Violation, match=symptom):
+        [LockWorld(seed).run() for seed in range(100)]
+
+
+def grants_before_an_unlocked_commit(self, node_id, requests, proposal):
+    self._log.append(node_id, proposal, self.table.are_free(requests))
+
+
+def releases_whatever_the_outcome(self):
+    for owner, origin in list(self.committing.items()):
+        if self._log.status_of(origin) != "unknown":
+            del self.committing[owner]
+            self.table.release(owner)
+
+
+def reclaims_without_its_commits(self, reclaim=LockClient._reclaim):
+    for owner in self._committing:
+        self._held.release(owner)
+    reclaim(self)
+
+
+def resends_without_the_condition(self, data, add=Outbox.add_conditional):
+    proposal = add(self, data)
+    self.unsettled[proposal.number] = proposal.kind, data
+    return proposal
+
+
+@pytest.mark.parametrize(
+    ("target", "method", "broken"),
+    [
+        (LockServer, "_commit_if_free", grants_before_an_unlocked_commit),
+        (LockServer, "release_committed", releases_whatever_the_outcome),
+        (LockClient, "_reclaim", reclaims_without_its_commits),
+        (Outbox, "add_conditional", resends_without_the_condition),
+    ],
+)
+@pytest.mark.slow
+def test_a_broken_rule_of_commits_is_detected(monkeypatch, target, method, broken):
+    monkeypatch.setattr(target, method, broken)
+    with pytest.raises(Violation, match="both hold|lost a conflict"):
         [LockWorld(seed).run() for seed in range(100)]
 
 
@@ -49,3 +98,10 @@ def test_an_advisory_lock_that_is_reclaimed_too_late_is_detected(monkeypatch):
     monkeypatch.setattr("exdbsql.cluster.locks.server.LINGER_S", 0.001)  # it outlasts the faults of these seeds
     with pytest.raises(Violation, match="did not notice"):
         [AdvisoryWorld(seed).run() for seed in range(100)]
+
+
+def test_a_commit_releases_its_locks_without_a_further_message(monkeypatch):
+    dropped, send = [], Channel.send
+    monkeypatch.setattr(Channel, "send", lambda *all: send(*all) if all[2:] != (False,) else dropped.append(all))
+    LockWorld(1).run()
+    assert dropped

@@ -36,7 +36,7 @@ class SimulatedNode:
         self.begin_anew = begin_anew
         self.proposed: tuple[bytes, Unheard | None] = b"", None
 
-    def submit(self, command: bytes, *, unheard: Unheard | None = None) -> object:
+    def submit(self, command: bytes, *, unheard: Unheard | None = None, locks=None) -> object:
         self.proposed = command, unheard
         raise Proposed
 

@@ -3,6 +3,8 @@
 With faults, a lock may be lost and certification aborts the loser. Without faults, conflicting locks never overlap, no
 commit under a lock aborts, every session makes progress, and no lock remains at the end. That phase begins with an
 orderly change of leader, which must preserve the locks.
+
+Most commits release their locks on the leader. Some sessions take no lock, and commit only if it is free.
 """
 
 from functools import partial
@@ -13,8 +15,10 @@ from exdbsim.machine import command
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER
 from exdbsql.cluster.host.lock_host import NodeLockHost
+from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
 from exdbsql.cluster.locks.weak import WeakLocks
+from exdbsql.cluster.state_machine import NOT_APPENDED, Origin
 from exdbsql.schema.base.lock_modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED
 
 SPACE = ("row", 1)
@@ -31,17 +35,16 @@ class SimulatedHost(NodeLockHost):
             up_peers=partial(world.peers_of, node),
             send=partial(world.post_lock_frame, node),
         )
-
-        def tell_now():
-            if node.replica.owes_news():
-                node.replica.tell()
-
-        loop = SimpleNamespace(replica=node.replica, transport=transport, ended=False, tell_now=tell_now)
+        loop = SimpleNamespace(
+            replica=node.replica, transport=transport, ended=False, proposals=SimpleNamespace(), schedule_run=list
+        )
         super().__init__(loop, SimpleNamespace(known=dict.fromkeys(range(20), 2)), self.weak)
 
 
 class Session:
     space = SPACE
+    origin = None
+    postponed = ()
 
     def __init__(self, world, node, number):
         self.world, self.node, self.owner = world, node, (node.id, number + 1)
@@ -70,7 +73,21 @@ class Session:
         self.is_idle = not (world.faults or (world.is_strict and self.commits < TRANSACTIONS))
         if not self.is_idle:
             self.make_plan(world.rng)
-            self.later(self.step)
+            self.later(self.commit_if_free if world.rng.random() < 0.3 else self.step)
+
+    @property
+    def has_committed(self):
+        """Whether any node has applied its commit. It relies on no lock from then on."""
+        return any(node.up and node.replica.transaction_status(self.origin) == "committed" for node in self.world.nodes)
+
+    @property
+    def relies_on_locks(self):
+        return self.origin is None or not self.has_committed
+
+    def commit_if_free(self):
+        self.snapshot = self.node.replica.core.applied
+        self.postponed = [LockRequest(self.owner, self.space, {key}, mode) for key, mode in self.plan]
+        self.commit()
 
     def make_plan(self, rng):
         self.plan = [(rng.choice(KEYS), rng.choice([SHARED, EXCLUSIVE]))] * rng.randrange(2)
@@ -101,7 +118,7 @@ class Session:
             self.later(self.end)
             return
         for other in self.world.live_sessions() if self.world.is_strict else ():
-            if other is not self and other.excludes(key, mode):
+            if other is not self and other.excludes(key, mode) and other.relies_on_locks:
                 raise Violation(f"sessions {self.owner} and {other.owner} both hold key {key}")
         self.held[key] = mode
         self.snapshot = self.node.replica.core.applied
@@ -112,8 +129,29 @@ class Session:
         if core.phase not in IN_CLUSTER or core.membership.leaving:
             self.end()
             return
-        number = self.node.replica.submit(command(self.key, self.snapshot, 0))
-        self.world.committing[self.incarnation, number] = self
+        is_void = not self.postponed and self.world.rng.random() < 0.1
+        self.expects_abort = is_void
+        data = command(self.key, -100 if is_void else self.snapshot, 0)
+        if self.postponed or self.world.rng.random() < 0.8:
+            number = self.world.hosts[self.node.id].submit(data, CommitLocks(self.owner, self.postponed))
+        else:
+            number = self.node.replica.submit(data)
+        if number:
+            self.origin = Origin(self.node.id, self.incarnation, number)
+            self.world.committing[self.incarnation, number] = self
+        else:
+            self.decided(NOT_APPENDED)
+
+    def decided(self, result):
+        """A session commits again under its locks, or takes the locks that it has postponed."""
+        postponed, self.postponed = self.postponed, ()
+        if result is NOT_APPENDED and self.origin is not None and self.has_committed:
+            raise Violation(f"the refused commit of session {self.owner} has taken effect")
+        if result is not None and (postponed or self.expects_abort):
+            self.origin = None
+            self.later(self.step, 30)
+        else:
+            self.committed(result)
 
     def committed(self, result):
         if self.world.is_strict:
@@ -123,7 +161,7 @@ class Session:
         self.later(self.end, 2)
 
     def end(self):
-        self.held, self.pending = {}, None
+        self.held, self.pending, self.origin, self.postponed = {}, None, None, ()
         self.service.client.release(self.owner)
         self.begin()
 
@@ -162,16 +200,19 @@ class LockWorld(World):
         super().tick(node, incarnation)
 
     def turn(self, node):
-        super().turn(node)
-        if node.up:
-            self.hosts[node.id].follow()
-            self.hosts[node.id].service.client.advance()
+        while node.up:
+            super().turn(node)
+            if node.up:
+                self.hosts[node.id].follow()
+                self.hosts[node.id].service.flush()
+                if not node.replica.has_ready():
+                    return
 
     def outcome(self, node, number, result):
         super().outcome(node, number, result)
         session = self.committing.pop((node.incarnation, number), None)
         if session is not None:
-            session.committed(result)
+            session.decided(result)
 
     def relink(self, a, b):
         before = dict(self.linked)
@@ -252,6 +293,8 @@ class AdvisorySession(Session):
                 raise Violation(f"session {self.owner} did not notice that it lost its lock")
             periods.append((self.since, until))
         self.committed(None)
+
+    commit_if_free = step
 
     def begin(self):
         self.is_idle = False

@@ -209,7 +209,6 @@ class SequenceWorld(Leases):
             ended=False,
             proposals=Proposals(replica),
             reads=SimpleNamespace(leads=partial(self.leads, node), confirm=partial(self.confirm, node)),
-            tell_now=replica.tell,
             schedule_run=lambda: self.at(0, partial(self.turn, node)),
             run=partial(self.turn, node),
         )
@@ -245,6 +244,7 @@ class SequenceWorld(Leases):
         super().turn(node)
         if node.up:
             self.hosts[node.id].follow()
+            self.hosts[node.id].service.flush()
             confirming = self._confirming[node.id]
             for token in [token for token in confirming if token not in self._waiting[node.id]]:
                 confirming.pop(token)(None)

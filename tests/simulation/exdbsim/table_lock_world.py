@@ -70,7 +70,9 @@ class TableSession(Session):
 
         def check():
             live = list(self.world.live_sessions())
-            if self.world.is_strict and any(one in live and one.held is held for one, held in writers):
+            if self.world.is_strict and any(
+                one in live and one.held is held and one.relies_on_locks for one, held in writers
+            ):
                 raise Violation(f"session {self.owner} has not awaited a writer of table {table}")
             self.later(self.step, 5)
 
@@ -148,6 +150,10 @@ class TableSession(Session):
         self.snapshot = self.node.replica.core.applied
         self.later(self.step, self.world.rng.choice([5, 5, 5, 150]))
 
+    def commit(self):
+        self.has_requested = True  # the server may hear of the commit
+        super().commit()
+
     def committed(self, result):
         if self.world.is_strict and self.key is not None:
             self.world.committed_at.update(dict.fromkeys(self.held, self.node.machine.rows[self.key][1]))
@@ -155,7 +161,7 @@ class TableSession(Session):
 
     def end(self):
         """A transaction whose locks no lock table knows sends no message. In some seeds a release is queued."""
-        self.held = set()
+        self.held, self.origin = set(), None
         self.holder.entries.clear()
         if self.weak.to_release(self.holder) or self.has_requested:
             self.weak.calls.append(partial(self.service.client.release, self.owner))
@@ -184,7 +190,7 @@ class TableLockWorld(LockWorld):
 
     def check_grant(self, session, lock):
         for other in self.live_sessions():
-            if other is not session and any(conflict(lock, held) for held in other.held):
+            if other is not session and any(conflict(lock, held) for held in other.held) and other.relies_on_locks:
                 raise Violation(f"sessions {session.owner} and {other.owner} both hold {lock[:2]}")
         for earlier, position in self.committed_at.items():
             if conflict(lock, earlier) and session.node.replica.core.applied < position:
