@@ -223,7 +223,7 @@ class ChangeCompiler:
         nullable = [c.nullable for c in output_columns(change.source)]
         if change.row.generated:
             rows = self.frame.assign("complete_rows", f"({self.completed(change.row)} for row in {rows})")
-        rows = self.frame.assign("new_rows", f"list({rows})")
+        rows = self.frame.assign("new_rows", f"{store}.sharing.many({rows})")
         self._test_rows(change.row, rows, nullable)
         if change.conflict is not None:
             rows = self._write_with_conflicts(change, change.conflict, rows, store)
