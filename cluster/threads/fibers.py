@@ -362,12 +362,16 @@ class _Pause:
 
 
 def sleep(seconds: float) -> None:
-    """As `time.sleep`; in a fiber, the loop goes on meanwhile."""
+    """As `time.sleep`; in a fiber, the loop goes on meanwhile. With 0, it polls its sockets once."""
     fiber = current()
     if fiber is None:
         time.sleep(seconds)
-    else:
+    elif seconds > 0:
         fiber.wait_for(_Pause(), seconds)
+    else:
+        pause = _Pause()
+        fiber.fibers.loop.call_soon(pause.end)
+        fiber.wait_for(pause)
 
 
 def within_statement(work: Callable[[], T]) -> T:

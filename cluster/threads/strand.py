@@ -15,8 +15,7 @@ from typing import Any, Final, TypeVar
 
 from greenlet import getcurrent
 
-from exdbsql.cluster.threads.fibers import Fibers, offload
-from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.cluster.threads.fibers import Fibers, offload, sleep
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -86,9 +85,7 @@ class Strand:
     def give_way(self) -> None:
         """Let the loop run a turn if the strand has used up its slice."""
         if monotonic() > self._slice_ends and getcurrent() is self._fiber:
-            call = Call()
-            asyncio.get_running_loop().call_soon(call.settle, None)
-            call.wait()
+            sleep(0)
             self._slice_ends = monotonic() + SLICE_S
 
     async def finish(self, action: Callable[[], object]) -> None:

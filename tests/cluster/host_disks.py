@@ -57,6 +57,10 @@ class FileDisk:
     def wants_checkpoint(self) -> bool:
         return self._under_way is None and self._saves >= self._every
 
+    @property
+    def is_checkpointing(self) -> bool:
+        return self._under_way is not None
+
     def begin_checkpoint(self, checkpoint: Checkpoint) -> None:
         self._under_way, self._pieces, self._saves = checkpoint, [], 0
         self._number += 1

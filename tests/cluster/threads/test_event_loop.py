@@ -5,6 +5,7 @@ import signal
 import socket
 import threading
 from collections.abc import Callable
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -16,7 +17,7 @@ import pytest
 
 from exdbsql.cluster.threads import event_loop, fibers
 from exdbsql.cluster.threads.event_loop import EventLoop
-from exdbsql.cluster.threads.request_queue import Call, Submission
+from exdbsql.cluster.threads.request_queue import Call, Request, Submission
 from exdbsql.cluster.transport.frames import STOP
 from exdbsql.cluster.transport.link import Link, Traffic, Turn
 from exdbsql.cluster.transport.wire import encode_frame
@@ -25,6 +26,7 @@ from waiting import DEADLINE_S, eventually
 
 from .. import host_clusters
 from ..host_clusters import HostedNode
+from ..host_disks import FileDisk
 from ..host_models import KeyValueMachine
 
 
@@ -280,16 +282,45 @@ def test_a_wait_that_would_block_the_loop_is_an_error(tmp_path):
         assert hosted.put("a", 1)
 
 
-def test_commits_need_neither_epoll_nor_ticks(tmp_path, cluster, monkeypatch):
-    monkeypatch.setattr(event_loop, "HAS_EPOLL", False)
-    with cluster(tmp_path) as made:
-        outcomes = {}
-        monkeypatch.setattr("exdbsql.cluster.host.runtime.TICK_S", 3600.0)
-        _join([thread for hosted in made.nodes.values() for thread in _writers(hosted, 3, 5, outcomes.__setitem__)])
-        assert [type(outcome) for outcome in outcomes.values()] == [int] * 45
-        monkeypatch.undo()
-        for hosted in made.nodes.values():
-            hosted.node._listener.call("tick", lambda call, it=hosted: call.settle(it.node._runtime._tick()))
+@contextmanager
+def _without_ticks(made):
+    """A tick would make up for a lost wakeup."""
+    runtimes = [hosted.node._runtime for hosted in made.nodes.values()]
+    for runtime in runtimes:
+        runtime._tick = Mock()
+    eventually(lambda: all(runtime._tick.called for runtime in runtimes))
+    yield
+    for hosted, runtime in zip(made.nodes.values(), runtimes, strict=True):
+        del runtime._tick
+        hosted.node._listener.put(Request(lambda _, runtime=runtime: runtime._tick()))
+
+
+def _commit_everywhere(made):
+    outcomes = {}
+    _join([thread for hosted in made.nodes.values() for thread in _writers(hosted, 3, 5, outcomes.__setitem__)])
+    assert [type(outcome) for outcome in outcomes.values()] == [int] * 45
+    made.same_state()
+
+
+@pytest.mark.parametrize("has_epoll", {False, event_loop.HAS_EPOLL})
+def test_commits_need_no_ticks(tmp_path, cluster, monkeypatch, has_epoll):
+    monkeypatch.setattr(event_loop, "HAS_EPOLL", has_epoll)
+    with cluster(tmp_path) as made, _without_ticks(made):
+        _commit_everywhere(made)
+
+
+def test_a_slow_disk_is_written_outside_of_the_loop(tmp_path, monkeypatch):
+    save, threads = FileDisk.save, set()
+    monkeypatch.setattr("exdbsql.cluster.host.ready_loop.SLOW_DISK_S", -1.0)
+    with host_clusters.cluster(tmp_path, start=False, shared=True) as made:
+        disks = [made.start(node_id, disk=FileDisk(tmp_path / f"disk{node_id}")).disk for node_id in range(3)]
+        made.ready()
+        monkeypatch.setattr(FileDisk, "save", lambda *both: threads.add(threading.current_thread()) or save(*both))
+        with _without_ticks(made):
+            _commit_everywhere(made)
+    for disk in disks:
+        disk._log.close()
+    assert len(threads) == 3 and threads.isdisjoint(hosted.thread for hosted in made.nodes.values())
 
 
 def _run(main):

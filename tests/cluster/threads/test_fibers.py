@@ -369,3 +369,14 @@ def test_fibers_take_turns_with_a_lock_that_they_hold_while_they_wait():
 
     in_loop(main)
     assert order == ["a", "a", "b", "b"] and not lock.locked()
+
+
+def test_a_sleep_of_no_time_lets_the_loop_go_first():
+    order = []
+
+    async def main(pool):
+        asyncio.get_running_loop().call_soon(order.append, "loop")
+        await pool.run(lambda: (fibers.sleep(0), order.append("fiber")))
+
+    in_loop(main)
+    assert order == ["loop", "fiber"]
