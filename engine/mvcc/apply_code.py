@@ -112,7 +112,7 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
     share = [f"if not version % {SAMPLE_EVERY}:", "    sharing.examine(row)"]
     share += ["if (one := sharing.one) is not None:", "    row = one(row)"]
     changed = " or ".join(f"old[{at}] is not row[{at}]" for at in shared_positions(store.definition))
-    inserts += share
+    inserts += [*share[:2], "    store.stagger_growth()", *share[2:]]
     updates += [f"if {changed}:", *indented(share)] if changed else []
     body += ["if row is None:", *indented([*deletions, "del rows[key]"])]
     body += ["elif old is None:", *indented(inserts + keep), "else:", *indented(updates + keep)]

@@ -5,7 +5,8 @@ stays untracked until it receives a tracked object (Objects/dictobject.c, "GC tr
 the next collection of each generation visit the whole table, which takes 20 ms per million rows. Measured single-row
 inserts then take 4.1 µs at 100,000 rows and 24 µs at a million, against 1.7 µs without collections.
 
-Rows are therefore untracked before they are stored (:mod:`exdbsql.schema.base.gc_untracking`).
+Rows are therefore untracked before they are stored (:mod:`exdbsql.schema.base.gc_untracking`). The collector never
+untracks a row with a UUID or a document, so :mod:`exdbsql.engine.mvcc.sharing` untracks these rows and their values.
 
 The host program's collector is never disabled, frozen or retuned. If it is enabled, a bulk insert runs one collection
 of the youngest generation.

@@ -8,19 +8,21 @@ from collections.abc import Iterable
 from itertools import repeat
 from typing import Any
 
+from exdbsql.engine.mvcc.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.versions import Key
 
 
 class Reservations:
     """The reservations in one table, with their holders."""
 
-    __slots__ = ("_batches", "keys", "relied", "values")
+    __slots__ = ("_batches", "_staggering", "keys", "relied", "values")
 
     def __init__(self) -> None:
         self.keys: dict[Key, object] = {}
         self.values: dict[tuple[str, Any], object] = {}
         self.relied: dict[Key, tuple[object, ...]] = {}
         self._batches: dict[object, list[Any]] = {}  # by holder, the (keys, values, relied keys) of each call
+        self._staggering = Staggering()
 
     def __bool__(self) -> bool:
         return bool(self.keys)
@@ -64,6 +66,8 @@ class Reservations:
         self._batches.setdefault(holder, []).append((keys, values, ()))
         self.keys.update(zip(keys, repeat(holder)))
         self.values.update(zip(values, repeat(holder)))
+        if len(self.keys) >= LARGE_KEYS:  # an exchange collects as many writes in the same steps
+            self._staggering.advance((self.keys,))
 
     def release(self, holder: object) -> None:
         """Release all reservations of `holder`."""

@@ -26,9 +26,10 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.computed_index import make_unique_index
-from exdbsql.engine.mvcc.disposal import Disposal, Footprint
+from exdbsql.engine.mvcc.disposal import LARGE, Disposal, Footprint
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
+from exdbsql.engine.mvcc.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.index import Index, Moves, PrimaryIndex
 from exdbsql.engine.mvcc.journal import Journal, Journals
 from exdbsql.engine.mvcc.memory import ROW_BYTES, row_size_function
@@ -50,6 +51,7 @@ from exdbsql.engine.mvcc.versions import (
     trimmed,
     wants_thinning,
 )
+from exdbsql.schema.base.allocator import release_when_quiet
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Table, TableKind, UniqueKey
@@ -102,6 +104,7 @@ class TableStore:
 
     __slots__ = (
         "_disposal",
+        "_staggering",
         "apply",
         "chains",
         "changed_at",
@@ -145,6 +148,7 @@ class TableStore:
         self.kind = definition.kind
         self.rows: dict[Key, Row] = {}
         self._disposal = Disposal(self.rows)
+        self._staggering: Staggering | None = None
         self.size = 0
         self.journals = Journals()
         self.scans: ScanCache | None = None
@@ -305,7 +309,18 @@ class TableStore:
         growth += self._size(writes.values())
         self.size += growth
         self.sharing.arriving %= SAMPLE_EVERY
+        self.stagger_growth()
+        if len(writes) >= LARGE:
+            release_when_quiet()
         return growth
+
+    def stagger_growth(self) -> None:
+        """Keep the dicts of a large table from growing in one commit (:mod:`exdbsql.engine.mvcc.growth`)."""
+        if len(self.rows) >= LARGE_KEYS:
+            dicts: list[dict[Key, Any]] = [self.chains, self.touched]
+            dicts += [] if self.distributed is None else [self.distributed.by_key]
+            self._staggering = self._staggering or Staggering()
+            self._staggering.advance(dicts + [index.entries.hashed for index in self._all_indexes()])
 
     def _rows_of(self, keys: list[Key]) -> list[Any]:
         """Return the row of each key, or None. One `itemgetter` call lets the processor overlap the cache misses."""

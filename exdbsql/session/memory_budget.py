@@ -13,8 +13,9 @@ from time import monotonic, thread_time
 from typing import Final
 
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.allocator import release_free_memory
 from exdbsql.schema.base.caches import evict_caches
-from exdbsql.session.process_memory import release_free_memory, resident_bytes
+from exdbsql.session.process_memory import resident_bytes
 
 log = logging.getLogger("exdbsql.service")
 

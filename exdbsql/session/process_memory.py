@@ -33,12 +33,6 @@ def page_faults(native_thread_id: int | None = None) -> int:
     return int(fields[_MINOR_FAULTS]) if fields else 0
 
 
-def release_free_memory() -> None:
-    """Return the free memory of glibc's allocator to the system."""
-    if hasattr(_libc(), "malloc_trim"):
-        _libc().malloc_trim(ctypes.c_size_t(0))
-
-
 @cache
 def _libc() -> ctypes.PyDLL:
     return ctypes.PyDLL(None)
