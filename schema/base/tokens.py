@@ -85,7 +85,7 @@ _NEXT_PART = re.compile(STRING_CONTINUATION + r"('(?:[^']|'')*+')")
 _NEXT_ESCAPED_PART = re.compile(STRING_CONTINUATION + r"('(?:[^'\\]|\\.|'')*+')", re.DOTALL)
 _COMMENT_EDGE = re.compile(r"/\*|\*/")
 _ESCAPE = re.compile(r"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|(.))", re.DOTALL)
-_WORD = TokenKind.WORD
+_WORD, _QUOTED_NAME = TokenKind.WORD, TokenKind.QUOTED_NAME
 _PLAIN_KINDS = {"symbol": TokenKind.SYMBOL, "number": TokenKind.NUMBER, "parameter": TokenKind.PARAMETER}
 _new = tuple.__new__
 _CONTROL = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
@@ -106,6 +106,8 @@ def scan(text: str, start: int = 0) -> Iterator[Token]:
             yield _new(Token, (_WORD, name_of_token(fold(raw)), start, position))
         elif kind in _PLAIN_KINDS:
             yield _new(Token, (_PLAIN_KINDS[kind], raw, start, position))
+        elif kind == "quoted" and raw[0] == '"':
+            yield _new(Token, (_QUOTED_NAME, name_of_token(raw[1:-1].replace('""', '"')), start, position))
         elif kind == "comment":
             end = _comment_end(text, start)
             if end is None:

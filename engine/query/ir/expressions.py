@@ -21,8 +21,14 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.routine_host import RoutineCall
 
 
+class Node:
+    """An expression or a plan node. `plan.walk` keeps the nodes below it in `_below`, because it never changes."""
+
+    __slots__ = ("_below",)
+
+
 @dataclass(frozen=True, slots=True)
-class Expr:
+class Expr(Node):
     """Base of all expressions."""
 
     type: SqlType | None

@@ -11,9 +11,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, fields, replace
+from itertools import chain
+from operator import attrgetter, is_
 from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.expressions import Column, Expr, Node
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -32,7 +34,7 @@ class OutputColumn:
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class Plan(Node):
     """Base of all plan nodes."""
 
 
@@ -510,23 +512,66 @@ def rewrite(value: Any, change: Callable[[Expr], Expr | None]) -> Any:
         if changed is not None:
             return changed
     elif isinstance(value, tuple):
-        new = tuple(rewrite(item, change) for item in value)
-        return value if all(a is b for a, b in zip(value, new, strict=True)) else new
+        new = tuple([rewrite(item, change) if type(item) not in _LEAVES else _leaf(item, change) for item in value])
+        return value if all(map(is_, value, new)) else new
     names = CHILD_FIELDS.get(type(value))
     if not names:
         return value
     changes = {}
     for name in names:
         old = getattr(value, name)
-        new_part = rewrite(old, change)
+        new_part = rewrite(old, change) if old else old
         if new_part is not old:
             changes[name] = new_part
     return replace(value, **changes) if changes else value
 
 
+def _leaf(node: Any, change: Callable[[Expr], Expr | None]) -> Any:
+    return (isinstance(node, Expr) and change(node)) or node
+
+
 def walk(value: Any) -> Iterator[Any]:
-    """Every expression, plan node and helper value inside `value`, itself first."""
+    """Every expression, plan node and helper value inside `value`, itself first.
+
+    Planning asks many questions about the same small trees, so their nodes are listed once. A large tree is visited
+    on demand.
+    """
+    found: list[Any] = []
     todo = [value]
+    while todo:
+        item = todo.pop()
+        if (kind := type(item)) in _LEAVES:
+            found.append(item)
+        elif kind in _CHILDREN:
+            found.append(item)
+            if (below := getattr(item, "_below", None)) is None:
+                todo.append(_CHILDREN[kind](item))
+            elif item is value:
+                return iter((item, *below))
+            else:
+                found += below
+            if len(found) > _SMALL_TREE:
+                return chain(found, _walk_on_demand(todo))
+        elif item and isinstance(item, tuple):
+            if _LEAVES.issuperset(map(type, item)):
+                found += item
+            else:
+                todo += item[::-1]
+    if len(found) > 1 and isinstance(value, Node):
+        object.__setattr__(value, "_below", found[1:])
+    return iter(found)
+
+
+def holds_plan(value: Any) -> bool:
+    """Whether `value` is a plan node, or has one inside."""
+    if type(value) in _PLANS:
+        return True
+    if type(value) is tuple:
+        return not _LEAF_EXPRESSIONS.issuperset(map(type, value)) and any(map(holds_plan, value))
+    return type(value) in HOLDERS and not _PLANS.isdisjoint(map(type, walk(value)))
+
+
+def _walk_on_demand(todo: list[Any]) -> Iterator[Any]:
     while todo:
         item = todo.pop()
         if isinstance(item, tuple):
@@ -612,6 +657,12 @@ CHILD_FIELDS: Final[dict[type, tuple[str, ...]]] = {
 
 HOLDERS: Final = frozenset((tuple, *(cls for cls, names in CHILD_FIELDS.items() if names)))
 """The classes of values in which there may be other nodes."""
+
+_SMALL_TREE: Final = 200
+_PLANS: Final = frozenset(_all_classes(Plan))
+_LEAVES: Final = frozenset(CHILD_FIELDS) - HOLDERS
+_LEAF_EXPRESSIONS: Final = _LEAVES - _PLANS
+_CHILDREN: Final = {cls: attrgetter(*names) for cls, names in CHILD_FIELDS.items() if names}
 
 # The comparison and hash methods that dataclasses generate recurse over the whole tree.
 for _holder in HOLDERS - {tuple}:

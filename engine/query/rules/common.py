@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
 from dataclasses import replace
+from operator import is_
 from typing import Any, Protocol, TypeAlias
 
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import CHILD_FIELDS, HOLDERS, Plan, Scan
+from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Plan, Scan, holds_plan
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.table import IndexDef, Table
 
@@ -64,18 +65,15 @@ Rule: TypeAlias = Callable[[Plan, Statistics], Plan]
 def map_plans(value: Any, change: Callable[[Plan], Plan]) -> Any:
     """`value` with `change` applied to every plan node in it, the innermost first."""
     if isinstance(value, tuple):
-        if not any(type(item) in HOLDERS for item in value):
-            return value
-        new = tuple(map_plans(item, change) for item in value)
-        return value if all(a is b for a, b in zip(value, new, strict=True)) else new
+        new = tuple([map_plans(item, change) if holds_plan(item) else item for item in value])
+        return value if all(map(is_, value, new)) else new
     names = CHILD_FIELDS.get(type(value))
     if names is None:
         return value
     changes = {}
     for name in names:
         old = getattr(value, name)
-        new_part = map_plans(old, change)
-        if new_part is not old:
+        if old and holds_plan(old) and (new_part := map_plans(old, change)) is not old:
             changes[name] = new_part
     if changes:
         value = replace(value, **changes)
