@@ -37,9 +37,9 @@ from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter
 from exdbsql.engine.query.semantics.parameters import converter
-from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
+from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.variables import VariableUses
-from exdbsql.engine.query.short_statements import is_index_read, is_short, sequence_demand
+from exdbsql.engine.query.short_statements import is_restartable, is_short, sequence_demand
 from exdbsql.engine.query.templates import Template
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.errors import ProgrammingError
@@ -81,17 +81,17 @@ class PlanOwner(Protocol):
         """Compile a further part of a plan. The result is None if the plan is outdated."""
 
 
-def compile_source(source: Source, definitions: Catalog, visible: Names, planner: PlanOwner) -> Template | None:
+def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Template | None:
     """The plan of a text; None for a sample that cannot stand for its statement."""
     names: set[str] = set()
     token = looked_up.set(names)
     try:
-        parsed, context, bound = _bound(source, definitions, visible, planner)
+        parsed, context, bound = _bound(source, states.definitions, states.names, planner)
     finally:
         looked_up.reset(token)
     if not literal_lists.are_bound(context):
         return None
-    dependencies = PlanDependencies(definitions, visible, names.union(context.tables), _changed(bound))
+    dependencies = PlanDependencies(states, names.union(context.tables), _changed(bound))
     # The statement may outlive these definitions, so it must not refer to them.
     database = dependencies.definitions
     if_valid = partial(planner.while_valid, dependencies)
@@ -150,7 +150,7 @@ def compile_source(source: Source, definitions: Catalog, visible: Names, planner
             count,
             database,
         ),
-        is_index_read=Lazy(partial(is_index_read, bound)),
+        is_restartable=Lazy(partial(is_restartable, bound)),
         sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
         is_short=Lazy(partial(is_short, bound, database.dictionary)),
         size_bytes=_plan_bytes(

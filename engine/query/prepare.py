@@ -30,7 +30,7 @@ from exdbsql.engine.query.parser.literal_lists import Layout, find_layout
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.prepared import Bound, PreparedStatement, ResultColumn
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes
-from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
+from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.query.templates import Template
@@ -188,12 +188,11 @@ class _Plans:
 
     Attributes:
         database: these definitions.
-        visible: their names under the planner's search path.
     """
 
     def __init__(self, database: Catalog, planner: Planner, *, is_scratch: bool = False) -> None:
         self.database = database
-        self.visible = Names(database.dictionary, planner.path)
+        self._states = NameStates(database, Names(database.dictionary, planner.path))
         self._planner = planner
         self._lasting: LastingShapes[Template] = LastingShapes() if is_scratch else planner.lasting
         self._texts: dict[str, Bound] = {}
@@ -210,7 +209,7 @@ class _Plans:
 
     def holds(self, dependencies: PlanDependencies) -> bool:
         """Whether a plan is valid for these definitions."""
-        return dependencies.hold(self.database, self.visible)
+        return dependencies.hold(self.database, self._states)
 
     def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
         """As :meth:`Planner.prepare`."""
@@ -295,7 +294,7 @@ class _Plans:
             return None
         source = Source(layout.sample_text(values), types, layout, values.copy())
         try:
-            sample = deeply(partial(compile_source, source, self.database, self.visible, self._planner))
+            sample = deeply(partial(compile_source, source, self._states, self._planner))
         except (ProgrammingError, NotSupportedError, DataError):  # The text has the right position.
             return None
         if sample is None:
@@ -332,7 +331,7 @@ class _Plans:
         return plans
 
     def _compile(self, source: Source) -> Template:
-        template = deeply(partial(compile_source, source, self.database, self.visible, self._planner))
+        template = deeply(partial(compile_source, source, self._states, self._planner))
         assert template is not None
         return template
 

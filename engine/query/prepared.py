@@ -70,7 +70,7 @@ class PreparedStatement:
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it finishes quickly and never blocks.
         sequence_demand: for a short change, the number of values that it takes, by sequence.
-        is_index_read: whether it reads one index range and never blocks.
+        is_restartable: whether it is a query that never blocks, and can be abandoned and run again.
         calls_routines: whether it calls a routine of the dictionary.
         calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
         procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
@@ -100,7 +100,7 @@ class PreparedStatement:
     short: Callable[[int], WriteFastPath | None] = field(repr=False, default=lambda steps: None)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
-    is_index_read: Lazy[bool] = field(repr=False, default_factory=Lazy)
+    is_restartable: Lazy[bool] = field(repr=False, default_factory=Lazy)
     sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
     size_bytes: int = 0

@@ -1,16 +1,20 @@
-"""Identifies statements that finish quickly and never block: reads and changes of a row by key.
+"""Identifies the statements that an event loop may run in its own thread.
 
-An event loop may run these in its own thread. Other statements may scan a table or call a user-defined function.
+A *short* statement finishes quickly and never blocks: it reads or changes a few rows by key. A *restartable* query
+may take long, but it never blocks, and can be abandoned at a yield point and run again.
 As in `fast_path_eligibility`, only listed constructs are accepted. A change may call nextval; in a cluster, the
 caller must check that the node has the values (`sequence_demand`).
 """
 
 from collections.abc import Iterable
+from itertools import compress
+from math import prod
 from typing import Any, Final
 
 from exdbsql.engine.query.binder.index_matching import bound_index
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_column
 from exdbsql.engine.query.ir.expressions import (
+    Accumulator,
     Call,
     Case,
     Clock,
@@ -18,47 +22,63 @@ from exdbsql.engine.query.ir.expressions import (
     Const,
     Exists,
     Expr,
+    Fold,
+    HasMatch,
+    InArray,
     InList,
+    InSubquery,
     IsDistinct,
     IsTruth,
     ParamList,
+    Quantified,
+    RowSubquery,
     ScalarSubquery,
 )
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     AggregateCall,
+    CteScan,
     Cut,
     Derived,
     Distinct,
     Filter,
     Join,
     Limit,
+    LimitWithTies,
     ListAccess,
     OneRow,
+    ParamRows,
     Plan,
     PointAccess,
     Project,
-    RangeAccess,
     Scan,
     SearchAccess,
     SeekAccess,
+    SetOperation,
     Sort,
     Values,
+    Window,
+    With,
     walk,
 )
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.index_conditions import is_null_value
 from exdbsql.engine.query.rules.index_searches import served_filters
+from exdbsql.engine.query.semantics.plan_dependencies import ONLY_CHECKS
 from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.table import ForeignKey, Sequence, Table
 
 MAX_ROWS: Final = 100
-"""Rows of VALUES."""
+"""Rows of VALUES, or keys in an IN list."""
 
 _PLANS: Final = (Project, Filter, OneRow, Derived, Limit, Sort, Cut, Distinct, Aggregate)
-_AGGREGATES: Final = frozenset(("count", "sum", "min", "max", "avg"))
+_RESTARTABLE_PLANS: Final = (
+    *_PLANS,
+    *(Scan, Join, Values, ParamRows, SetOperation, With, CteScan, Window, LimitWithTies),
+)
+_AGGREGATES: Final = frozenset(("count", "sum", "min", "max", "avg", "bool_and", "bool_or"))
 _EXPRESSIONS: Final = (
     *HARMLESS,
     Case,
@@ -70,6 +90,7 @@ _EXPRESSIONS: Final = (
     ParamList,
     Exists,
     ScalarSubquery,
+    *(Accumulator, Fold, InArray, InSubquery, HasMatch, Quantified, RowSubquery),
 )
 _CALLS: Final = frozenset(
     (
@@ -79,6 +100,12 @@ _CALLS: Final = frozenset(
     )
 )
 """Operators and functions, by their SQL names, that take microseconds whatever they are given."""
+_LINEAR_CALLS: Final = _CALLS | {
+    *("LIKE", "ILIKE", "like_escape", "== ANY", "!= ALL", "@>", "<@", "&&", "#>", "#>>", "?", "?|", "?&", "subscript"),
+    *("timezone", "age", "make_interval", "round", "trunc", "sqrt", "btrim", "ltrim", "rtrim", "substring", "strpos"),
+    *("starts_with", "split_part", "cardinality", "array_length", "jsonb_typeof", "jsonb_array_length"),
+}
+"""Those whose time grows only with the size of their operands."""
 
 
 def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
@@ -104,7 +131,7 @@ def sequence_demand(bound: BoundStatement, dictionary: Dictionary) -> dict[Seque
     demand: dict[Sequence, int] = {}
     if isinstance(bound.change, (Insert, Update, Delete)):
         parts = list(walk(tuple(_expressions(bound.change, dictionary))))
-        rows = max((len(part.rows) for part in parts if isinstance(part, Values)), default=1)
+        rows = max((_length(part) for part in parts if isinstance(part, (Values, ParamRows))), default=1)
         for part in parts:
             if isinstance(part, Call) and (sequence := _sequence_of(part, dictionary)) is not None:
                 demand[sequence] = demand.get(sequence, rows - 1) + 1
@@ -119,45 +146,58 @@ def _sequence_of(call: Call, dictionary: Dictionary) -> Sequence | None:
     return None
 
 
-def is_index_read(bound: BoundStatement) -> bool:
-    """Whether a query reads one index range, does a bounded amount of work for each row, and never blocks."""
-    if bound.tables or bound.change is not None or bound.query is None:
+def is_restartable(bound: BoundStatement) -> bool:
+    """Whether a query has no effects, never blocks, and does a bounded amount of work between its yield points."""
+    if bound.changes or bound.query is None:
         return False
-    ranges, searched = 0, set()
+    calls = _LINEAR_CALLS
     for part in walk(bound.query):
-        match part:
-            case Scan(access=SeekAccess() | RangeAccess() | ListAccess()):
-                ranges += 1
-            case Scan(access=SearchAccess()):
-                ranges += 1
-                served = served_filters(part)
-                searched = {one.name for one in walk(served) if isinstance(one, Call) and gives_the_same(one)}
-            case Scan(access=PointAccess()) | Join():
-                pass
-            case Limit(locks=locks) if any(lock.option for lock in locks):
+        if isinstance(part, Plan):
+            if not isinstance(part, _RESTARTABLE_PLANS) or (isinstance(part, Limit) and part.locks):
                 return False
-            case Plan() if not isinstance(part, _PLANS):
-                return False
-    return ranges <= 1 and _is_quick(bound.query, calls=_CALLS | searched)
+            if isinstance(part, Scan) and isinstance(part.access, SearchAccess):
+                served = walk(served_filters(part))
+                calls |= {one.name for one in served if isinstance(one, Call) and gives_the_same(one)}
+    return _is_quick(bound.query, calls=calls)
 
 
 def _has_few_rows(parts: Any, dictionary: Dictionary) -> bool:
-    """Whether each scan finds at most one row, and there is at most one short VALUES list."""
+    """Whether each scan finds at most one row, except for one short list of keys or VALUES."""
     has_list = False
     for part in walk(parts):
+        if not isinstance(part, Plan):
+            continue
         match part:
             case Scan(access=PointAccess(), keyed=False) | Join(kind="inner" | "left"):
                 pass
             case Scan(table=table, access=SeekAccess(index=index, key=key)):
                 if any(map(is_null_value, key)) or not _is_unique(dictionary, table, index):
                     return False
+            case Scan(table=table, access=ListAccess(index=name, key=key, lists=lists)) if not has_list:
+                has_list = True
+                if any(map(is_null_value, key)) or prod(map(_length, compress(key, lists))) > MAX_ROWS:
+                    return False
+                if name is not None and not _is_unique(dictionary, table, name):
+                    return False
             case Limit(locks=locks) if any(lock.option for lock in locks):  # it asks the leader in either lock mode
                 return False
-            case Values(rows=rows) if len(rows) <= MAX_ROWS and not has_list:
+            case Values() | ParamRows() if _length(part) <= MAX_ROWS and not has_list:
                 has_list = True
-            case Plan() if not isinstance(part, _PLANS):
+            case _ if not isinstance(part, _PLANS):
                 return False
     return True
+
+
+def _length(listed: Expr | Plan) -> int:
+    """The most rows or values that a list can have. A number above `MAX_ROWS` stands for an unknown one."""
+    match listed:
+        case Values(rows=rows):
+            return len(rows)
+        case ParamRows(most=most):
+            return most
+        case InList(items=items):
+            return sum(item.most if isinstance(item, ParamList) else 1 for item in items)
+    return MAX_ROWS + 1
 
 
 def _is_unique(dictionary: Dictionary, table: str, index: str) -> bool:
@@ -209,9 +249,16 @@ def _is_referred_to(change: Insert | Update | Delete, dictionary: Dictionary) ->
     if isinstance(change, Insert) and (change.conflict is None or change.conflict.new_row is None):
         return False
     table = change.row.table
-    references = [key for _, key in dictionary.referencing(table.name)]
+    references = dictionary.referencing(table.name)
     if not isinstance(change, Update):
-        return bool(references)
-    names = {name for key in references for name in key.parent_columns}
+        return any(isinstance(change, Insert) or not _is_one_lookup(dictionary, *one) for one in references)
+    names = {name for _, key in references for name in key.parent_columns}
     columns = enumerate(table.column_names)
     return not all(is_column(change.new_row[i], change.target_rel, i) for i, name in columns if name in names)
+
+
+def _is_one_lookup(dictionary: Dictionary, child: Table, key: ForeignKey) -> bool:
+    """Whether deleting a referenced row only needs a look into an index of the referencing table."""
+    indexed = [one.column_names for one in dictionary.indexes_of(child.name) if one.is_plain and one.method == "btree"]
+    indexed += [unique.columns for unique in child.unique_keys]
+    return key.on_delete in ONLY_CHECKS and any({*columns} == {*key.columns} for columns in indexed)

@@ -51,6 +51,7 @@ class DatabaseStatistics:
     database: Catalog
     context: StatementContext | None = None
     _samples: dict[str, list[Any]] = field(default_factory=dict)
+    _indexes: dict[str, list[IndexDef]] = field(default_factory=dict)
     _distinct: dict[tuple[str, int], float] = field(default_factory=dict)
     _shares: dict[tuple[str, tuple[Expr, ...]], float] = field(default_factory=dict)
 
@@ -64,6 +65,11 @@ class DatabaseStatistics:
 
     def indexes(self, name: str) -> list[IndexDef]:
         """A table's indexes, including unique constraints and excluding the primary key."""
+        if (found := self._indexes.get(name)) is None:
+            found = self._indexes[name] = self._plain_indexes(name)
+        return found
+
+    def _plain_indexes(self, name: str) -> list[IndexDef]:
         dictionary = self.database.dictionary
         inverted = {index.name for index in self.database.tables[name].indexes.values() if index.is_inverted}
         found = [index for index in dictionary.indexes_of(name) if index.is_plain and index.name not in inverted]
@@ -75,7 +81,9 @@ class DatabaseStatistics:
     def computed_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex]]:
         """The partial indexes of a table and those over expressions, bound once for each index that is made."""
         dictionary, store = self.database.dictionary, self.database.tables[name]
-        found = []
+        found: list[tuple[IndexDef, BoundIndex]] = []
+        if not any(isinstance(index, ComputedIndex) for index in store.indexes.values()):
+            return found
         for definition in dictionary.indexes_of(name):
             index = store.indexes.get(definition.name)
             if isinstance(index, ComputedIndex) and not index.is_inverted:

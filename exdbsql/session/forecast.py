@@ -57,7 +57,7 @@ class Forecast:
         """Whether a plan is a query that never blocks, and that `Overrun` may interrupt."""
         return (
             not planned.writes
-            and planned.statement.is_index_read.get() is True
+            and planned.statement.is_restartable.get() is True
             and (not parameters or planned.stays_short(parameters))
         )
 

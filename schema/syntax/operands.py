@@ -202,7 +202,8 @@ def read_index(reader: Reader) -> nodes.Index:
     if reader.key == PARAMETER and token.value[0] == ":":
         word = next(scan(reader.text[: token.end], token.start + 1))
         reader.tokens[reader.at] = Token(TokenKind.WORD, word.value, word.start, word.end)
-        reader.key = reader.keys[reader.at] = word.value
+        reader.keys[reader.at] = word.value
+        reader.move_to(reader.at)
     elif not reader.accept(":"):
         reader.expect("]")
         return nodes.Index(start, None, lower, False)

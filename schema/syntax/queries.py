@@ -8,9 +8,10 @@ from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import calls, changes, from_items, nodes, operands, operators
 from exdbsql.schema.syntax.clauses import Clause, Contents, arranged, read_clauses
 from exdbsql.schema.syntax.nodes import Expression, Query
-from exdbsql.schema.syntax.reader import END, STRING, Reader, syntax_error
+from exdbsql.schema.syntax.reader import END, QUOTED, STRING, Reader, syntax_error
 
 _SET_OPERATORS: Final[dict[str, nodes.SetOperator]] = {"union": "UNION", "intersect": "INTERSECT", "except": "EXCEPT"}
+_QUALIFIED_ITEMS: Final = ([QUOTED, ".", QUOTED, ","], [QUOTED, ".", QUOTED, "from"])
 _OPTIONS: Final = frozenset({"order", "limit", "offset", "fetch", "for"})
 
 
@@ -169,6 +170,8 @@ def read_targets(reader: Reader) -> list[nodes.Target]:
 
 def _target(reader: Reader) -> nodes.Target:
     start = reader.start
+    if (column := _qualified_column(reader)) is not None:
+        return nodes.Target(start, column, None, column.end, column.end)
     if reader.accept("*"):
         return nodes.Target(start, nodes.Star(start, (), reader.end), None, reader.end, reader.end)
     value, value_end, label = operators.read_expression(reader), reader.end, None
@@ -177,6 +180,18 @@ def _target(reader: Reader) -> nodes.Target:
     elif reader.key not in NOT_A_BARE_LABEL and reader.is_label():
         label = reader.label()
     return nodes.Target(start, value, label, value_end, reader.end)
+
+
+def _qualified_column(reader: Reader) -> nodes.ColumnRef | None:
+    """Read ``"table"."column"`` if it is a whole item. Most of an ORM's statement consists of these."""
+    at = reader.at
+    if reader.keys[at : at + 4] not in _QUALIFIED_ITEMS:
+        return None
+    table, _, column = reader.tokens[at : at + 3]
+    if not (table.value and column.value):
+        return None
+    reader.move_to(at + 3)
+    return nodes.ColumnRef(table.start, (table.value, column.value), column.end)
 
 
 def read_values(reader: Reader) -> nodes.Values:

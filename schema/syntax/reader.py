@@ -60,11 +60,12 @@ class Reader:
         keys: for each token, the word or the symbol, or else the constant of its kind. `END` follows the last token.
         at: the index of the next token.
         key: its key.
+        start: its offset.
         only_numbered: whether ``?`` and ``:name`` are no placeholders.
         distances: how many ``<=>`` the open expressions have; None while their loose grouping is read.
     """
 
-    __slots__ = ("at", "distances", "key", "keys", "only_numbered", "placeholders", "text", "tokens")
+    __slots__ = ("at", "distances", "key", "keys", "only_numbered", "placeholders", "start", "text", "tokens")
 
     def __init__(self, text: str, tokens: list[Token] | None = None) -> None:
         tokens = tokenize(text) if tokens is None else tokens
@@ -79,12 +80,7 @@ class Reader:
         self.only_numbered = False
         self.distances: int | None = 0
         self.at = 0
-        self.key = self.keys[0]
-
-    @property
-    def start(self) -> int:
-        """The offset of the next token."""
-        return self.tokens[self.at].start
+        self.key, self.start = self.keys[0], self.tokens[0].start
 
     @property
     def end(self) -> int:
@@ -98,14 +94,14 @@ class Reader:
     def move_to(self, at: int) -> None:
         """Make the token with this index the next one."""
         self.at = at
-        self.key = self.keys[at]
+        self.key, self.start = self.keys[at], self.tokens[at].start
 
     def take(self) -> Token:
         """Consume the next token, which the caller has looked at."""
-        at = self.at
-        self.at = at + 1
-        self.key = self.keys[at + 1]
-        return self.tokens[at]
+        tokens = self.tokens
+        self.at = at = self.at + 1
+        self.key, self.start = self.keys[at], tokens[at].start
+        return tokens[at - 1]
 
     def accept(self, key: str, *more: str) -> bool:
         """Consume these keys if they come next."""

@@ -41,6 +41,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
+from operator import attrgetter
 from typing import Any, Final
 
 from exdbsql.schema.base.identifiers import quote_name
@@ -90,6 +91,9 @@ _TEMPORAL: Final = frozenset(
 )
 
 
+_PARAMETERS: Final = attrgetter("length", "precision", "scale", "element", "labels", "fields", "trimmed", "attributes")
+
+
 @dataclass(frozen=True, slots=True)
 class SqlType:
     """A SQL type with its parameters. Use the constants and functions of this module to create one.
@@ -131,6 +135,16 @@ class SqlType:
         for attribute in ("exact", "coerce", "parse", "format"):
             object.__setattr__(self, attribute, getattr(made, attribute))
         object.__setattr__(self, "_guard", made.guard)
+
+    def __eq__(self, other: object) -> bool:
+        """Identity or the name decides most of the binder's many comparisons."""
+        if other.__class__ is not self.__class__:
+            return NotImplemented
+        assert isinstance(other, SqlType)
+        return self is other or (self.name == other.name and _PARAMETERS(self) == _PARAMETERS(other))
+
+    def __hash__(self) -> int:
+        return hash((self.name, self.length, self.precision))
 
     def __reduce__(self) -> tuple[object, ...]:
         sizes = self.length, self.precision, self.scale

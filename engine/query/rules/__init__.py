@@ -8,7 +8,8 @@ This package may import `schema` and the storage packages of `engine`. Within `e
 
 from typing import Final
 
-from exdbsql.engine.query.ir.plan import Plan
+from exdbsql.engine.query.ir.expressions import Call, Exists, InSubquery, Logical, Quantified
+from exdbsql.engine.query.ir.plan import Aggregate, Derived, Filter, Join, Limit, Plan, Scan, Sort, walk
 from exdbsql.engine.query.rules import (
     access_paths,
     common_conditions,
@@ -25,24 +26,27 @@ from exdbsql.engine.query.rules import (
 )
 from exdbsql.engine.query.rules.common import Rule, Statistics
 
-RULES: Final[tuple[Rule, ...]] = (
-    common_conditions.apply,
-    value_lists.apply,
-    exists_limits.apply,
-    in_subqueries.apply,
-    pushdown.apply,
-    locking_subqueries.apply,
-    join_order.apply,
-    hashed_exists.apply,
-    index_order.apply,
-    late_subqueries.apply,
-    access_paths.apply,
-    join_keys.apply,
+RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
+    (common_conditions.apply, (Logical,)),
+    (value_lists.apply, (Logical, Call, Quantified)),
+    (exists_limits.apply, (Exists,)),
+    (in_subqueries.apply, (InSubquery,)),
+    (pushdown.apply, (Filter, Join)),
+    (locking_subqueries.apply, (Derived,)),
+    (join_order.apply, (Join,)),
+    (hashed_exists.apply, (Exists,)),
+    (index_order.apply, (Sort, Aggregate, Limit)),
+    (late_subqueries.apply, (Sort,)),
+    (access_paths.apply, (Scan, Join)),
+    (join_keys.apply, (Join,)),
 )
+"""Each rule, with the classes of nodes of which a plan must have one for it to apply."""
 
 
 def optimise(plan: Plan, statistics: Statistics) -> Plan:
     """`plan` after all rules."""
-    for rule in RULES:
-        plan = rule(plan, statistics)
+    classes = set(map(type, walk(plan)))
+    for rule, needed in RULES:
+        if not classes.isdisjoint(needed) and (changed := rule(plan, statistics)) is not plan:
+            plan, classes = changed, set(map(type, walk(changed)))
     return plan

@@ -14,15 +14,36 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import ALL_NAMES, Names
 from exdbsql.schema.model.table import ReferentialAction
 
-_ONLY_CHECKS: Final = {ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT}
+ONLY_CHECKS: Final = {ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT}
+
+
+class NameStates:
+    """What plans may have built in about the names of one set of definitions. Each name is examined once."""
+
+    def __init__(self, definitions: Catalog, names: Names) -> None:
+        self.definitions, self.names, self.visible = definitions, names, _visible(names)
+        self._states: dict[str, tuple[object, ...]] = {}
+        self._references: dict[str, set[str]] = {}
+
+    def of(self, name: str) -> tuple[object, ...]:
+        """The state of a name."""
+        if (state := self._states.get(name)) is None:
+            routines = self.definitions.dictionary.routines.get(name)
+            state = self._states[name] = _state(self.definitions, self.names, name), routines
+        return state
+
+    def with_references(self, name: str) -> set[str]:
+        """The name, and those that its object's types, expressions and queries use."""
+        if (found := self._references.get(name)) is None:
+            found = self._references[name] = _with_references(self.definitions.dictionary, {name})
+        return found
 
 
 class PlanDependencies:
     """The state of the objects that a plan was made for.
 
     Args:
-        definitions: what the plan was made for.
-        names: the names of those definitions under the plan's search path.
+        states: those of the definitions and the search path that the plan was made for.
         looked_up: the stored names that binding looked up.
         changed: the tables that the plan changes, each with whether it may update or delete rows.
 
@@ -34,16 +55,14 @@ class PlanDependencies:
 
     __slots__ = ("_indexes", "_path", "_states", "_visible", "definitions", "is_general")
 
-    def __init__(
-        self, definitions: Catalog, names: Names, looked_up: set[str], changed: Iterable[tuple[str, bool]]
-    ) -> None:
-        dictionary, tables = definitions.dictionary, definitions.tables
+    def __init__(self, states: NameStates, looked_up: set[str], changed: Iterable[tuple[str, bool]]) -> None:
+        dictionary, tables = states.definitions.dictionary, states.definitions.tables
         self.is_general = ALL_NAMES in looked_up
         linked = (name for table, removes in changed for name in _linked(dictionary, table, removes=removes))
-        needed = _with_references(dictionary, looked_up).union(linked)
-        self._path = names.path
-        self._visible = _visible(names)
-        self._states = {name: (_state(definitions, names, name), dictionary.routines.get(name)) for name in needed}
+        needed = set(linked).union(*map(states.with_references, looked_up))
+        self._path = states.names.path
+        self._visible = states.visible
+        self._states = {name: states.of(name) for name in needed}
         self.definitions = Definitions(dictionary, {name: tables[name] for name in needed if name in tables})
         self._indexes = [index for store in self.definitions.tables.values() for index in store.indexes.values()]
 
@@ -53,16 +72,12 @@ class PlanDependencies:
             index in index.store.retired_indexes() for index in self._indexes
         )
 
-    def hold(self, definitions: Catalog, names: Names | None = None) -> bool:
-        """Whether the plan is valid for other definitions. `names` are theirs under the plan's search path."""
+    def hold(self, definitions: Catalog, states: NameStates | None = None) -> bool:
+        """Whether the plan is valid for other definitions. `states` are theirs under the plan's search path."""
         if self.is_general:
             return definitions.dictionary is self.definitions.dictionary
-        names = names or Names(definitions.dictionary, self._path)
-        dictionary = definitions.dictionary
-        return self._visible == _visible(names) and all(
-            (_state(definitions, names, name), dictionary.routines.get(name)) == state
-            for name, state in self._states.items()
-        )
+        states = states or NameStates(definitions, Names(definitions.dictionary, self._path))
+        return self._visible == states.visible and all(states.of(name) == state for name, state in self._states.items())
 
 
 def _visible(names: Names) -> tuple[object, ...]:
@@ -91,7 +106,7 @@ def _linked(dictionary: Dictionary, table: str, *, removes: bool) -> Iterator[st
     for parent in parents:
         for child, key in dictionary.referencing(parent):
             yield child.name
-            if child.name not in seen and not {key.on_update, key.on_delete} <= _ONLY_CHECKS:
+            if child.name not in seen and not {key.on_update, key.on_delete} <= ONLY_CHECKS:
                 seen.add(child.name)
                 parents.append(child.name)
 

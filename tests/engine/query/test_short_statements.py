@@ -18,9 +18,13 @@ SCHEMA = (
     "CREATE UNIQUE INDEX those_like_that ON partial (n) WHERE v ~ '(a+)+b'",
     "CREATE TABLE lowered (id integer PRIMARY KEY, v text, n integer)",
     "CREATE UNIQUE INDEX by_lower ON lowered (lower(v), (n + 1)) WHERE n > 5",
+    "CREATE TABLE tree (id integer PRIMARY KEY, up integer REFERENCES tree)",
+    "CREATE INDEX by_up ON tree (up)",
 )
 
 SHORT = (
+    "DELETE FROM tree WHERE id IN (1, 2, 3)",
+    "UPDATE p SET v = CASE WHEN u = 1 THEN 'a' WHEN u = 2 THEN 'b' END WHERE u IN (1, 2)",
     "SELECT 1",
     "SELECT count(*) FROM p WHERE id = 1",
     "SELECT * FROM p WHERE u = ?",
@@ -47,6 +51,9 @@ SHORT = (
 )
 
 NOT_SHORT = (
+    "DELETE FROM tree WHERE up IN (1, 2, 3)",
+    "DELETE FROM tree WHERE id IN (SELECT 1)",
+    f"DELETE FROM tree WHERE id IN {tuple(range(200))}",
     "SELECT * FROM p",
     "SELECT * FROM p WHERE v = 'a'",
     "SELECT * FROM p WHERE u IS NULL",
@@ -109,6 +116,24 @@ def test_what_touches_rows_by_their_keys_is_short(session: Session, sql: str) ->
 @pytest.mark.parametrize("sql", NOT_SHORT)
 def test_everything_else_is_not(session: Session, sql: str) -> None:
     assert not planned(session, sql).is_short
+
+
+@pytest.mark.parametrize(
+    ("sql", "is_restartable"),
+    [
+        ("SELECT c.id, count(*) OVER () FROM p JOIN c ON u = pu WHERE upper(v) LIKE '%A%' ORDER BY t LIMIT 5", True),
+        ("WITH w AS MATERIALIZED (SELECT id FROM p) SELECT * FROM w UNION SELECT id FROM c WHERE w IN (1, 2)", True),
+        ("SELECT date_trunc('day', t AT TIME ZONE 'UTC') FROM c WHERE pu IN (SELECT u FROM p)", True),
+        ("SELECT * FROM p FOR UPDATE", False),
+        ("SELECT * FROM p WHERE v ~ 'a+'", False),
+        ("SELECT slow(id) FROM p", False),
+        ("SELECT nextval('c_id_seq') FROM p", False),
+        ("SELECT relname FROM pg_class", False),
+        ("WITH RECURSIVE r (n) AS (SELECT 1 UNION ALL SELECT n FROM r) SELECT * FROM r", False),
+    ],
+)
+def test_queries_without_effects_or_waits_are_restartable(session, sql, is_restartable):
+    assert planned(session, sql).statement.is_restartable.get() is is_restartable
 
 
 def test_a_session_knows_it_of_texts_that_were_planned(session: Session) -> None:
