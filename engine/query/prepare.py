@@ -188,11 +188,13 @@ class _Plans:
 
     Attributes:
         database: these definitions.
+        visible: their names under the planner's search path.
     """
 
     def __init__(self, database: Catalog, planner: Planner, *, is_scratch: bool = False) -> None:
         self.database = database
-        self._states = NameStates(database, Names(database.dictionary, planner.path))
+        self.visible = Names(database.dictionary, planner.path)
+        self._states = NameStates(database, self.visible)
         self._planner = planner
         self._lasting: LastingShapes[Template] = LastingShapes() if is_scratch else planner.lasting
         self._texts: dict[str, Bound] = {}
