@@ -56,6 +56,14 @@ def subtract_interval(moment: date | datetime, interval: Interval) -> datetime:
     return add_interval(moment, interval, -1)
 
 
+def add_multiple(moment: date | datetime, interval: Interval, factor: float, sign: int) -> datetime:
+    """``moment + sign * (interval * factor)``. A whole product that is exact and in range needs no `Interval`."""
+    units = abs(interval.months) + abs(interval.days)
+    if factor % 1 == 0 and -2e9 < units * factor < 2e9 and -9e15 < interval.microseconds * factor < 9e15:
+        return add_interval(moment, interval, sign * int(factor))
+    return add_interval(moment, interval * factor, sign)
+
+
 def _add_months(moment: datetime, months: int) -> datetime:
     years, month = divmod(moment.year * MONTHS_PER_YEAR + moment.month - 1 + months, MONTHS_PER_YEAR)
     return moment.replace(year=years, month=month + 1, day=min(moment.day, monthrange(years, month + 1)[1]))

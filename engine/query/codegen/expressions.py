@@ -17,6 +17,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen import constants, deep, routine_calls
+from exdbsql.engine.query.codegen.fusion import fused
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.functions import missing_years
 from exdbsql.engine.query.ir.expressions import (
@@ -221,6 +222,7 @@ class ExpressionCompiler:
             expr = self._with_matcher(expr)
         if expr.template == "substring({0}, {1}, {2})" and all(map(_is_fixed, expr.args[1:])):
             return self._substring(expr)
+        expr = fused(expr)
         tests, codes = self._arguments(expr)
         operands = []
         if expr.checked and expr.known_type.is_float:  # an infinite result is no overflow if an operand is infinite

@@ -11,7 +11,7 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.size_limits import checked_join
+from exdbsql.schema.base.size_limits import SMALL, checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.datetime_types import format_time
 from exdbsql.schema.types.text_types import value_to_text
@@ -190,11 +190,15 @@ def jsonb_build_object(*values: Any) -> Jsonb:
     keys = values[::2]
     if len(values) % 2 or not _TEXT.issuperset(map(type, keys)):
         return checked_document(ordered((k, node_of(v)) for k, v in _members(values)))
-    made = {}
+    made, length = {}, 0
     for name, at in _members_in_order(keys):
-        value = values[2 * at + 1]
-        made[name] = value if type(value) in _NODES else node_of(value)
-    return checked_document(made)
+        value = made[name] = values[2 * at + 1]
+        length += len(name)
+        if type(value) is str:
+            length += len(value)
+        elif type(value) not in _NODES:
+            made[name], length = node_of(value), SMALL
+    return Jsonb.of_root(made) if length < SMALL else checked_document(made)
 
 
 @overridable

@@ -223,6 +223,15 @@ def float_to_numeric(x: float) -> Decimal:
     return without_exponent(Decimal(f"{x:.15g}")) if math.isfinite(x) else special(Decimal(str(x)))
 
 
+def round_float(x: float, digits: int) -> Decimal:
+    """``round(x::numeric, digits)``."""
+    if 0 <= digits <= 12 and -1e12 < (scaled := x * 10**digits) < 1e12:
+        units = round(scaled)
+        if -0.49 < scaled - units < 0.49:  # rounding to 15 digits first would give the same result
+            return _SHORT.multiply(units, _STEPS[digits])
+    return numeric_round(float_to_numeric(x), digits)
+
+
 def numeric_to_float(x: Decimal) -> float:
     """`x` as the nearest float."""
     value = float(x)

@@ -1,0 +1,38 @@
+"""Replaces two nested calls by one function that gives the same result without the costly value between them."""
+
+from dataclasses import replace
+from typing import Final
+
+from exdbsql.engine.query.ir.expressions import Call
+from exdbsql.engine.query.runtime.arithmetic import round_float
+from exdbsql.schema.base.overrides import active_overrides
+from exdbsql.schema.values.interval_arithmetic import add_multiple
+
+_NAMES: Final = (("round_float", round_float), ("add_multiple", add_multiple))
+_FUSED: Final = {
+    "numeric_round({0}, {1})": (0, {"float_to_numeric({0})": "round_float({0}, {1})"}),
+    **{
+        f"{name}_interval({{0}}, {{1}})": (
+            1,
+            {
+                "({0} * {1})": f"add_multiple({{0}}, {{1}}, {{2}}, {sign})",
+                "({1} * {0})": f"add_multiple({{0}}, {{2}}, {{1}}, {sign})",
+            },
+        )
+        for name, sign in (("add", 1), ("subtract", -1))
+    },
+}
+"""By the outer template: the position of the inner call, and the new template for each inner one.
+
+The inner call's arguments take its place among those of the outer call.
+"""
+
+
+def fused(call: Call) -> Call:
+    """One call for this one and a call among its arguments, or else the same call."""
+    at, templates = _FUSED.get(call.template, (0, {}))
+    inner = call.args[at] if templates else None
+    if not isinstance(inner, Call) or inner.template not in templates or active_overrides():
+        return call
+    args = (*call.args[:at], *inner.args, *call.args[at + 1 :])
+    return replace(call, template=templates[inner.template], args=args, names=_NAMES)
