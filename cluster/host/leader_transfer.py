@@ -35,6 +35,9 @@ log = logging.getLogger("exdbsql.cluster")
 SAMPLES: Final = 25
 """Of one window; one is taken at each tick."""
 
+IDLE_S: Final = 0.001
+"""Other threads that have used less CPU time since the last sample do not contend for the GIL."""
+
 WINDOWS: Final = 2
 LATE: Final = 80
 """From so many late samples in a hundred on a window counts as late. A thread that calculates makes all of them late; on a
@@ -67,11 +70,14 @@ class GilContention:
         self.percent = 0
         self._taken = self._late = 0
         self._windows = 0
-        self._rest_until = 0.0
+        self._rest_until = self._others_s = 0.0
         self._others: dict[int, tuple[int, float]] = {}
 
     def sample(self) -> bool:
         """Release the GIL and measure the time to regain it. Return whether this completes a window."""
+        before, self._others_s = self._others_s, time.process_time() - time.thread_time()
+        if self._others_s < before + IDLE_S:  # the sleep would only hold up the loop
+            return self.count(0.0)
         begun = time.perf_counter()
         time.sleep(0)
         return self.count(time.perf_counter() - begun)
