@@ -52,9 +52,9 @@ def after(made, change, use):
         with held_up(made, LAGGING):
             for sql in change.split(";"):
                 writer.execute(sql)
-            earlier = len(queue._requests)
+            earlier = len(queue.requests)
             result = pool.submit(use)
-            eventually(lambda: len(queue._requests) > earlier or result.done())
+            eventually(lambda: len(queue.requests) > earlier or result.done())
         return result.result(DEADLINE_S)
 
 
