@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from exdbsql.common.binary_values import INT32
-from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, OPEN
 from exdbsql.common.notifications import Notification
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import bare_name, split_name
@@ -26,9 +25,7 @@ NO_DATA: Final = message(b"n")
 EMPTY_QUERY: Final = message(b"I")
 PORTAL_SUSPENDED: Final = message(b"s")
 COPY_DONE: Final = message(b"c")
-READY: Final = {
-    state: message(b"Z", code) for state, code in {IDLE: b"I", OPEN: b"T", FAILED: b"E", DISCONNECTED: b"I"}.items()
-}
+READY_IDLE, READY_OPEN, READY_FAILED = (message(b"Z", code) for code in (b"I", b"T", b"E"))
 
 
 class ResultTypeChanged(NotSupportedError):

@@ -35,28 +35,20 @@ class PostgresConnection(ScheduledConnection[bytes]):
 
     def connection_lost(self, error: Exception | None) -> None:
         """Stop the notifications, and end the session."""
-        self._session.notifications.on_arrival = None
+        self._session.notifications.on_arrival = self._when_idle = None
         super().connection_lost(error)
 
-    def data_received(self, data: bytes) -> None:
-        """Have the connection's fiber execute the messages."""
-        if not self._is_closing:
-            self._queue.append(data)
-            self._run_next()
+    data_received = ScheduledConnection._submit
 
     def resume_writing(self) -> None:
         """Continue with messages and notifications."""
         super().resume_writing()
         self._send_notifications()
 
-    def _served(self) -> None:
-        ScheduledConnection._served(self)
-        if self._session.notifications.has_news:
-            self._send_notifications()
-
     def _send_notifications(self) -> None:
         """Send one batch if the connection is idle, and schedule the next."""
-        if self._is_running or self._queue or self._is_closing or not self._may_write:
+        self._when_idle = self._send_notifications if self._session.notifications.has_news else None
+        if self._is_running or self._queue or not self._may_serve:
             return
         if data := self._handler.notifications():
             self._write(data)

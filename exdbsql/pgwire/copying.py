@@ -27,7 +27,7 @@ class Copying:
 
     def __init__(self, executor: Executor, output: Output) -> None:
         self.incoming: CopyIn | None = None
-        self.received: list[bytes] = []
+        self.received = bytearray()
         self._executor, self._session, self._output = executor, executor.session, output
 
     def start(self, statement: Statement) -> bool:
@@ -81,7 +81,7 @@ class Copying:
         """Pass on the data that has been received."""
         assert self.incoming is not None
         if self.received:
-            data = b"".join(self.received)
+            data = bytes(self.received)
             self.received.clear()
             self._executor.offload_statement(partial(self.incoming.write, data))
 

@@ -25,7 +25,6 @@ from exdbsql.pgwire.results import CHUNK_BYTES
 from exdbsql.pgwire.statements import ParsedStatement, Statement
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.server.executors import Executor
 
 _FIRST_BYTES: Final = 32 * 1024
@@ -42,7 +41,7 @@ class Execution:
     def __init__(self, executor: Executor, output: Output) -> None:
         self.is_implicit = False
         self._executor, self._session, self._output = executor, executor.session, output
-        self._is_last = False
+        self._plans, self._block, self._is_last = self._session.plans, self._session.block, False
         self._session.streams.is_enabled = True
 
     def open_block(self) -> None:
@@ -70,11 +69,11 @@ class Execution:
         if not statement.text:
             self._output.buffer += backend.EMPTY_QUERY
             return
-        if not is_last or session.block.cursors:
+        if not is_last or self._block.cursors:
             self.prepare_for(portal, is_last)
         finish = self._answer
         try:
-            if statement.plan is not None and statement.plan.dictionary is not session.plans.catalog.dictionary:
+            if statement.plan is not None and statement.plan.dictionary is not self._plans.catalog.dictionary:
                 assert isinstance(statement, ParsedStatement)  # DDL has run since Bind
                 self._executor.offload_statement(partial(statement.plan_again, session))
             if self.is_implicit:
@@ -91,6 +90,7 @@ class Execution:
 
     def resume(self, portal: Portal) -> None:
         """Send further rows of a portal that has run."""
+        portal.first = portal.position
         if portal.rows is None:
             is_complete = self._add_rows(portal, _FIRST_BYTES)
         else:
@@ -110,7 +110,7 @@ class Execution:
         """BEGIN makes the block explicit, and COMMIT and ROLLBACK end it."""
         self._drop_warning_of_begin(portal.statement)
         self.is_implicit = self._session.block.is_open and portal.statement.word not in BEGINS_TRANSACTION
-        if portal.is_simple and self._is_last and self.is_implicit and answer[1] is None:
+        if portal.statement.is_simple and self._is_last and self.is_implicit and answer[1] is None:
             self.commit()  # a Query answers its last statement with a completion or an error, but not with both
         return self._answer(answer, portal)
 
@@ -125,21 +125,30 @@ class Execution:
                 output.add_notices()
             output.buffer += _completion(shape.kind, count)
             return True
-        if portal.is_simple:
+        if statement.is_simple:
             if statement.word == "FETCH" and fetches_binary(session, statement.text):
                 portal.formats = _ALL_BINARY
             if session.notices:
                 output.add_notices(states.NAME_TOO_LONG)  # those of the parser precede the description
-            output.buffer += output.row_format(shape, portal.formats).description
-        elif statement.plan is not None and shape is not statement.plan.shape:
-            _check_same_types(statement.plan.shape, shape)
+            row_format = output.row_formats[shape, portal.formats]
+            output.buffer += row_format.description
+        else:
+            if statement.plan is not None and shape is not statement.plan.shape:
+                _check_same_types(statement.plan.shape, shape)
+            row_format = output.row_formats[shape, portal.formats]
         if session.notices:
             output.add_notices()
-        if more is None:
+        if more is not None:
+            portal.rows = ResultRows(rows, more)
+            session.streams.begin_sending()
+            return False
+        if portal.limit or portal.cursor is not None:
             return self._add_rows(portal, _FIRST_BYTES)
-        portal.rows = ResultRows(rows, more)
-        session.streams.begin_sending()
-        return False
+        portal.position = row_format.write(output.buffer, rows, 0, end := len(rows), _FIRST_BYTES)
+        if portal.position < end:
+            return False
+        output.buffer += _completion(shape.kind, count)
+        return True
 
     def _send_rest(self, portal: Portal) -> None:
         """Send a chunk at a time. A cancellation ends the output, unless that would hide a commit."""
@@ -162,11 +171,8 @@ class Execution:
         assert rows is not None
         is_suspended = 0 < portal.limit <= len(rows) - first
         end = first + portal.limit if is_suspended else len(rows)
-        write = output.row_format(shape, portal.formats).write
-        if output.date_style is DEFAULT:
-            portal.position = write(output.buffer, rows, portal.position, end, limit_bytes)
-        else:
-            portal.position = output.date_style.run(write, output.buffer, rows, portal.position, end, limit_bytes)
+        write = output.row_formats[shape, portal.formats].write
+        portal.position = write(output.buffer, rows, portal.position, end, limit_bytes)
         if portal.position < end:
             return False
         if portal.cursor is not None:
@@ -189,9 +195,9 @@ class Execution:
                     portal.cursor.position = at if at == end else at + 1
                 output.buffer += backend.PORTAL_SUSPENDED if at == end else _completion(shape.kind, at - portal.first)
                 return True
-            write = output.row_format(shape, portal.formats).write
-            portal.position = rows.start + output.date_style.run(
-                write, output.buffer, rows.kept, rows.offset(at), rows.offset(stop), CHUNK_BYTES
+            write = output.row_formats[shape, portal.formats].write
+            portal.position = rows.start + write(
+                output.buffer, rows.kept, rows.offset(at), rows.offset(stop), CHUNK_BYTES
             )
         return False
 

@@ -1,5 +1,6 @@
 """The messages of the extended protocol that manage statements and portals: Parse, Bind, Describe and Close."""
 
+import struct
 from functools import partial
 
 from exdbsql.commands.definition_use import uses_definitions
@@ -11,7 +12,7 @@ from exdbsql.pgwire.output import Output, remember
 from exdbsql.pgwire.portals import BoundCursor, Portal, portal_of
 from exdbsql.pgwire.statements import DESCRIBED_LATE, NamedStatement, ParsedStatement, Statement, from_sql
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.server.executors import Executor
 from exdbsql.session.forecast import FEW_BYTES
@@ -19,7 +20,7 @@ from exdbsql.session.plans import SHORT_TEXT
 
 
 class ExtendedProtocol:
-    """The statements and portals of one connection. Each message's method takes the message's body.
+    """The statements and portals of one connection. Each message's method takes the message's body and the next type.
 
     Attributes:
         statement: the unnamed statement.
@@ -33,7 +34,7 @@ class ExtendedProtocol:
         self._parsed: dict[tuple[bytes, tuple[int, ...], str], ParsedStatement] = {}
         self._session.activity.statement_views.unnamed_portal = self._unnamed_portal_text
 
-    def parse(self, body: bytes) -> None:
+    def parse(self, body: bytes, following: int) -> None:
         """Parse."""
         name, sql, oids = frontend.parse(body)
         session, output = self._session, self._output
@@ -78,28 +79,39 @@ class ExtendedProtocol:
             key, (), statement.text, statement, source=statement.source, parameter_types=statement.type_names
         )
 
-    def bind(self, body: bytes) -> None:
+    def bind(self, body: bytes, following: int) -> None:
         """Bind."""
         if len(body) > SHORT_TEXT and not self._executor.is_in_pool:
-            self._executor.offload_statement(partial(self.bind, body))
+            self._executor.offload_statement(partial(self.bind, body, following))
             return
-        name, source, formats, fields, result_formats = frontend.bind(body)
-        session, output, statement = self._session, self._output, self._statement(source)
-        if session.block.failed:
-            self._check_runs_after_error(statement)
-        if statement.plan is not None:
-            session.pipeline.lock_weakly(statement.plan.table_locks)
-        if name and (key := decode_text(name, output.encoding)) in session.block.cursors:
-            raise ProgrammingError(f'cursor "{key}" already exists', sqlstate=states.DUPLICATE_CURSOR)
-        if output.date_style is DEFAULT:
-            values = statement.decode(formats, fields, output.encoding)
-        else:
-            values = output.date_style.run(statement.decode, formats, fields, output.encoding)
-        if statement.needs_planning(session):
-            self._executor.offload_statement(partial(statement.plan_again, session))
-        if len(result_formats) > 2 and statement.plan is not None and statement.plan.gives_rows:
-            output.row_format(statement.plan.shape, result_formats)  # checks the number of formats
-        portal = Portal(statement, False, values, result_formats, len(body) <= FEW_BYTES)
+        name, _, rest = body.partition(b"\0")
+        source, _, rest = rest.partition(b"\0")
+        session, output = self._session, self._output
+        try:
+            statement = self._statement(source)
+            if session.block.failed:
+                self._check_runs_after_error(statement)
+            plan = statement.plan
+            # The description must hold until the portal runs. A statement that runs at once takes its own locks.
+            if plan is not None and (following < frontend.RUN or session.coordination.contested):
+                session.pipeline.lock_weakly(plan.table_locks)
+            if name and (key := decode_text(name, output.encoding)) in session.block.cursors:
+                raise ProgrammingError(f'cursor "{key}" already exists', sqlstate=states.DUPLICATE_CURSOR)
+            if output.date_style is DEFAULT:
+                values = statement.decode(rest, output.encoding)
+            else:
+                values = output.date_style.run(statement.decode, rest, output.encoding)
+        except (Error, struct.error):
+            frontend.bind_layout(rest)  # a malformed message takes precedence
+            raise
+        portal = Portal(statement, values, statement.result_formats)
+        if plan is not None:
+            if statement.needs_planning(session):
+                self._executor.offload_statement(partial(statement.plan_again, session))
+            if len(portal.formats) > 2 and plan.gives_rows:
+                _ = output.row_formats[plan.shape, portal.formats].description  # checks the number of formats
+        if len(body) > FEW_BYTES:
+            portal.is_small = False
         if name:
             if statement.word not in ENDS_TRANSACTION:
                 session.check_held(len(body))
@@ -110,30 +122,36 @@ class ExtendedProtocol:
             self.portal = portal
         output.buffer += backend.BIND_COMPLETE
 
-    def describe(self, body: bytes) -> None:
+    def describe(self, body: bytes, following: int) -> None:
         """Describe."""
-        session, output = self._session, self._output
-        is_portal, name = (True, b"") if body == b"P\0" else frontend.target(body, frontend.DESCRIBE)
+        is_portal, name = frontend.target(body, frontend.DESCRIBE)
         if is_portal:
-            portal = (not name and self.portal) or self.named_portal(name)
-            plan, formats = portal.statement.plan, portal.formats
-            if portal.answer is not None:
-                shape = portal.answer[0]
-            else:
-                shape = self._shape(portal.statement) if plan is None else plan.shape
-            if shape.columns is not None and session.block.failed:
-                session.block.check_not_failed()
-        else:
-            statement = self._statement(name)
-            if statement.plan is not None and statement.plan.gives_rows:
-                session.block.check_not_failed()
-            output.buffer += backend.parameter_description(statement.oids)
-            if statement.needs_planning(session) and not session.block.failed:
-                self._executor.offload_statement(partial(statement.plan_again, session))
-            shape, formats = self._shape(statement), b""
-        output.buffer += backend.NO_DATA if shape.columns is None else output.row_format(shape, formats).description
+            self.describe_portal((not name and self.portal) or self.named_portal(name))
+            return
+        session, output, statement = self._session, self._output, self._statement(name)
+        if statement.plan is not None and statement.plan.gives_rows:
+            session.block.check_not_failed()
+        output.buffer += backend.parameter_description(statement.oids)
+        if statement.needs_planning(session) and not session.block.failed:
+            self._executor.offload_statement(partial(statement.plan_again, session))
+        shape = self._shape(statement)
+        output.buffer += backend.NO_DATA if shape.columns is None else output.row_formats[shape, b""].description
 
-    def close(self, body: bytes) -> None:
+    def describe_portal(self, portal: Portal) -> None:
+        """Add the RowDescription of a portal, or NoData."""
+        output, plan = self._output, portal.statement.plan
+        if portal.answer is not None:
+            shape = portal.answer[0]
+        else:
+            shape = self._shape(portal.statement) if plan is None else plan.shape
+        if shape.columns is None:
+            output.buffer += backend.NO_DATA
+            return
+        if self._session.block.failed:
+            self._session.block.check_not_failed()
+        output.buffer += output.row_formats[shape, portal.formats].description
+
+    def close(self, body: bytes, following: int) -> None:
         """Close."""
         is_portal, name = frontend.target(body, frontend.CLOSE)
         if name:

@@ -13,12 +13,20 @@ from exdbsql.schema.errors import ProtocolError
 QUERY, PARSE, BIND, DESCRIBE, EXECUTE, CLOSE, FLUSH, SYNC, FUNCTION_CALL, TERMINATE = b"QPBDECHSFX"
 COPY_DATA, COPY_DONE, COPY_FAIL, PASSWORD = b"dcfp"
 KINDS: Final = frozenset(b"QPBDECHSFXdcf")
+RUN, DESCRIBE_AND_RUN = 256, 257
+"""The ways in which drivers end a request. Each stands for a fixed series of messages in `ENDINGS`."""
+ENDINGS: Final = {
+    b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\4": RUN,
+    b"D\0\0\0\6P\0E\0\0\0\x09\0\0\0\0\0S\0\0\0\4": DESCRIBE_AND_RUN,
+}
+"""Execute of the unnamed portal without a row limit, and Sync; and the same after a Describe of that portal."""
 CANCEL_REQUEST, SSL_REQUEST, GSS_REQUEST = (1234 << 16 | code for code in (5678, 5679, 5680))
 STARTUP_LIMIT: Final = 10_000
 DETECTION_BYTES: Final = 5
 
-_HEADER: Final = struct.Struct("!BI")
+_read_header: Final = struct.Struct("!BI").unpack_from
 _WITH_BODY: Final = KINDS - {FLUSH, SYNC, TERMINATE, COPY_DONE}
+_LONGEST_ENDING: Final = max(map(len, ENDINGS))
 _PARSING_ERRORS: Final = (ValueError, IndexError, struct.error)
 
 
@@ -75,34 +83,34 @@ class MessageReader:
     def feed(self, data: bytes) -> Iterator[tuple[int, bytes, int]]:
         """For each message that `data` completes, yield its type, its body, and the type of the next message.
 
-        The last is 0 unless that message is complete too.
+        The last is 0 if nothing of that message has arrived. One of the `ENDINGS` counts as a single message if
+        `data` ends with it.
         """
-        buffer = self._buffer
-        if buffer:
-            buffer += data
-            if len(buffer) < self._needed:
+        if self._buffer:
+            self._buffer += data
+            if len(self._buffer) < self._needed:
                 return
-            data, self._needed = bytes(buffer), 0
-            buffer.clear()
-        at, size, previous, body, error = 0, len(data), 0, b"", None
+            data, self._needed = bytes(self._buffer), 0
+            self._buffer.clear()
+        at, size = 0, len(data)
         while size - at >= 5:
-            kind, length = _HEADER.unpack_from(data, at)
+            kind, length = _read_header(data, at)
             if not (4 <= length <= self._limit and kind in _WITH_BODY) and not (length == 4 and kind in KINDS):
-                error = self._invalid_header(kind, length)
-                break
+                raise self._invalid_header(kind, length)
             end = at + 1 + length
+            if end == size:
+                yield kind, data[at + 5 :], 0
+                return
             if end > size:
                 self._needed = 1 + length
                 break
-            if previous:
-                yield previous, body, kind
-            previous, body, at = kind, data[at + 5 : end], end
-        if previous:
-            yield previous, body, 0
-        if error is not None:
-            raise error
-        if at < size:
-            buffer += data[at:]
+            if size - end <= _LONGEST_ENDING and (ending := ENDINGS.get(data[end:])):
+                yield kind, data[at + 5 : end], ending
+                yield ending, b"", 0
+                return
+            yield kind, data[at + 5 : end], data[end]
+            at = end
+        self._buffer += data[at:]
 
     def _invalid_header(self, kind: int, length: int) -> MalformedMessage:
         if kind not in KINDS:
@@ -133,17 +141,17 @@ def parse(body: bytes) -> tuple[bytes, bytes, tuple[int, ...]]:
         raise _invalid(PARSE) from None
 
 
-def bind(body: bytes) -> tuple[bytes, bytes, bytes, list[bytes | None], bytes]:
-    """Portal name, statement name, parameter formats, values and result formats. The format lists stay packed."""
+def bind_layout(rest: bytes) -> tuple[bytes, int, bytes]:
+    """Check what follows the two names of a Bind. Return the packed parameter formats, the number of values, and the
+    packed result formats."""
     try:
-        portal, statement, rest = body.split(b"\0", 2)
         start = 2 + 2 * (rest[0] << 8 | rest[1])
         values, end = read_fields(rest, start + 2, rest[start] << 8 | rest[start + 1])
         if end + 2 + 2 * (rest[end] << 8 | rest[end + 1]) != len(rest):
             raise ValueError
     except _PARSING_ERRORS:
         raise _invalid(BIND) from None
-    return portal, statement, rest[2:start], values, rest[end + 2 :]
+    return rest[2:start], len(values), rest[end + 2 :]
 
 
 def target(body: bytes, kind: int) -> tuple[bool, bytes]:

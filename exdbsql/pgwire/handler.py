@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final
 
 from exdbsql.common.binary_values import decode_text
-from exdbsql.common.interface import DISCONNECTED, IDLE
+from exdbsql.common.interface import DISCONNECTED
 from exdbsql.pgwire import backend, frontend
 from exdbsql.pgwire.copying import Copying
 from exdbsql.pgwire.execution import Execution
@@ -30,9 +30,11 @@ from exdbsql.session.plans import SHORT_TEXT
 
 log = logging.getLogger("exdbsql.service")
 
-Steps = dict[int, Callable[[bytes], None]]
+Steps = dict[int, Callable[[bytes, int], None]]
+"""By message type, the function that takes the body and the type of the next message."""
 
-_UNNAMED_WITHOUT_LIMIT: Final = bytes(5)
+_COPY_BYTES: Final = 64 * 1024
+_ENDS_REQUEST: Final = frozenset({QUERY, FUNCTION_CALL, SYNC, *frontend.ENDINGS.values()})
 
 
 class MessageHandler:
@@ -44,12 +46,10 @@ class MessageHandler:
         self._executor, self._output, self._reader = executor, output, MessageReader(frame_limit)
         self._execution, self._copying = Execution(executor, output), Copying(executor, output)
         extended = self._extended = ExtendedProtocol(executor, output)
-        self._following = 0
-        """The type of the next message, or 0 if it has not arrived."""
         self._rest_of_query: list[Statement] | None = None
         """Within a Query, the statements that have not begun, the last one first."""
         ignored: Steps = dict.fromkeys(frontend.KINDS, _ignore) | {TERMINATE: self._terminate}
-        self._skipping: Steps = ignored | {SYNC: self._sync}
+        self._skipping: Steps = ignored | dict.fromkeys((SYNC, *frontend.ENDINGS.values()), self._sync)
         self._normal: Steps = self._skipping | {
             QUERY: self._query,
             frontend.PARSE: extended.parse,
@@ -57,6 +57,8 @@ class MessageHandler:
             frontend.DESCRIBE: extended.describe,
             frontend.EXECUTE: self._execute,
             frontend.CLOSE: extended.close,
+            frontend.RUN: self._run,
+            frontend.DESCRIBE_AND_RUN: self._describe_and_run,
             FLUSH: self._flush,
             FUNCTION_CALL: _refuse_function_call,
         }
@@ -68,11 +70,11 @@ class MessageHandler:
         commit_ids.current.set(None)
         self.session.consistency.is_ahead = False
         try:
-            for kind, body, self._following in self._reader.feed(data):  # noqa: B020 - the steps read the attribute
+            for kind, body, following in self._reader.feed(data):
                 try:
                     if output.must_flush or len(output.buffer) >= BUFFERED_BYTES:
                         output.flush()
-                    self._steps[kind](body)
+                    self._steps[kind](body, following)
                 except Exception as problem:  # noqa: BLE001 - an internal error must not end the connection
                     self._fail(problem, kind)
                 if self.has_ended:
@@ -119,12 +121,12 @@ class MessageHandler:
         output.add_notices()
         output.buffer += backend.error_response(error, "FATAL" if self.has_ended else "ERROR", output.encoding)
         self._steps, output.must_flush = self._skipping, True
-        if not self.has_ended and (kind in (QUERY, FUNCTION_CALL, SYNC) or self._rest_of_query is not None):
+        if not self.has_ended and (kind in _ENDS_REQUEST or self._rest_of_query is not None):
             self._sync()
 
     # --- statements --------------------------------------------------------------------------------------------------
 
-    def _query(self, body: bytes) -> None:
+    def _query(self, body: bytes, following: int) -> None:
         sql = decode_text(frontend.text(body), self._output.encoding)
         if len(sql) > SHORT_TEXT and ";" in sql:
             statements = self._executor.offload_statement(partial(statements_of, sql))
@@ -144,18 +146,34 @@ class MessageHandler:
                     self._output.flush()
                 if not rest and statement.word in DIFFERS_IN_BLOCK:
                     self._execution.open_block()  # the last of several statements is in a block, even after a COMMIT
-            has_begun, portal = True, Portal(statement, True)
+            has_begun, portal = True, Portal(statement)
             if statement.word != "COPY":
                 self._execution.start(portal, not rest)
             elif self._start_copy(portal, not rest):
                 return
         self._sync()
 
-    def _execute(self, body: bytes) -> None:
+    def _execute(self, body: bytes, following: int) -> None:
         extended = self._extended
-        name, limit = (b"", 0) if body == _UNNAMED_WITHOUT_LIMIT else frontend.execute(body)
+        name, limit = frontend.execute(body)
         portal = (not name and extended.portal) or extended.named_portal(name)
-        portal.first, portal.limit, word = portal.position, limit, portal.statement.word
+        portal.limit = limit
+        self._run_portal(portal, name, following == SYNC)
+
+    def _describe_and_run(self, body: bytes, following: int) -> None:
+        extended = self._extended
+        extended.describe_portal(extended.portal or extended.named_portal(b""))
+        self._run(body, following)
+
+    def _run(self, body: bytes, following: int) -> None:
+        portal = self._extended.portal or self._extended.named_portal(b"")
+        portal.limit = 0
+        self._run_portal(portal, b"", True)
+        if self._steps is self._normal:  # COPY FROM ignores the Sync
+            self._sync()
+
+    def _run_portal(self, portal: Portal, name: bytes, is_last: bool) -> None:
+        word = portal.statement.word
         if portal.answer is not None:
             self.session.block.check_not_failed()
             if portal.answer[1] is None:
@@ -165,37 +183,37 @@ class MessageHandler:
                 )
             self._execution.resume(portal)
         elif word == "COPY":
-            self._start_copy(portal, self._following == SYNC)
+            self._start_copy(portal, is_last)
         else:
-            self._execution.start(portal, self._following == SYNC)
+            self._execution.start(portal, is_last)
             if word in ENDS_TRANSACTION:
-                extended.portal = None
+                self._extended.portal = None
 
-    def _sync(self, body: bytes = b"") -> None:
+    def _sync(self, body: bytes = b"", following: int = 0) -> None:
         session, output = self.session, self._output
         if self._execution.is_implicit:
             self._execution.commit()
-        settings = session.settings
-        is_changed = settings.values is not output.reported or output.reported is not output.followed
-        if is_changed or settings.is_standby() is not output.is_standby:
+        settings, block = session.settings, session.block
+        if settings.values is not output.reported or settings.is_standby() is not output.is_standby:
             output.report_settings()
-        state = session.transaction_state
-        if state == IDLE:
+        if block.autocommitting or not (block.is_explicit or block.is_open):
             self._extended.portal = None
-            if session.block.cursors:  # Bind has opened a portal outside a block
-                session.block.cursors = session.block.held_cursors
+            if block.cursors:  # Bind has opened a portal outside a block
+                block.cursors = block.held_cursors
             if session.coordination.active:  # Parse or Bind has locked tables
                 session.coordination.end()
             if session.notifications.has_news:
                 output.buffer += self.notifications()
-        output.buffer += backend.READY[state]
+            output.buffer += backend.READY_IDLE
+        else:
+            output.buffer += backend.READY_FAILED if block.failed else backend.READY_OPEN
         self._steps, self._rest_of_query, output.must_flush = self._normal, None, True
         self._executor.request += 1
 
-    def _flush(self, body: bytes) -> None:
+    def _flush(self, body: bytes, following: int) -> None:
         self._output.must_flush = True
 
-    def _terminate(self, body: bytes) -> None:
+    def _terminate(self, body: bytes, following: int) -> None:
         self.has_ended = True
 
     # --- COPY --------------------------------------------------------------------------------------------------------
@@ -212,40 +230,43 @@ class MessageHandler:
             frontend.COPY_DATA: self._copy_data,
             frontend.COPY_DONE: self._copy_done,
             frontend.COPY_FAIL: self._copy_fail,
+            frontend.RUN: partial(_refuse_during_copy, frontend.EXECUTE),
+            frontend.DESCRIBE_AND_RUN: partial(_refuse_during_copy, frontend.DESCRIBE),
             TERMINATE: self._terminate,
             SYNC: _ignore,
             FLUSH: _ignore,
         }
         return True
 
-    def _copy_data(self, body: bytes) -> None:
-        self._copying.received.append(body)
-        if self._following != frontend.COPY_DATA:
+    def _copy_data(self, body: bytes, following: int) -> None:
+        received = self._copying.received
+        received += body
+        if following != frontend.COPY_DATA or len(received) >= _COPY_BYTES:
             self._copying.load()
 
-    def _copy_done(self, body: bytes) -> None:
+    def _copy_done(self, body: bytes, following: int) -> None:
         rest = self._rest_of_query
-        if (self._following != SYNC if rest is None else rest) and self.session.block.autocommitting:
+        if (following != SYNC if rest is None else rest) and self.session.block.autocommitting:
             self._execution.open_block()  # the Sync after Execute had no effect, so more statements may follow
         self._copying.finish()
         self._steps = self._normal
         if rest is not None:
             self._run_query(rest, True)
 
-    def _copy_fail(self, body: bytes) -> None:
+    def _copy_fail(self, body: bytes, following: int) -> None:
         reason = decode_text(frontend.text(body, frontend.COPY_FAIL), self._output.encoding)
         raise OperationalError(f"COPY from stdin failed: {reason}", sqlstate=states.QUERY_CANCELED)
 
 
-def _ignore(body: bytes) -> None:
+def _ignore(body: bytes, following: int) -> None:
     """The step for a message that has no effect in the current state."""
 
 
-def _refuse_function_call(body: bytes) -> None:
+def _refuse_function_call(body: bytes, following: int) -> None:
     raise NotSupportedError("the FunctionCall message is not supported", hint="Call the function with SELECT.")
 
 
-def _refuse_during_copy(kind: int, body: bytes) -> None:
+def _refuse_during_copy(kind: int, body: bytes, following: int) -> None:
     raise ProtocolError(f"unexpected message type 0x{kind:02X} during COPY from stdin")
 
 

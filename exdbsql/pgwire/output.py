@@ -3,7 +3,6 @@
 from collections.abc import Callable
 from typing import Any, Final
 
-from exdbsql.common.interface import IDLE
 from exdbsql.common.result import Shape
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.results import RowFormat
@@ -17,6 +16,18 @@ BUFFERED_BYTES: Final = 8192
 _CACHED: Final = 256
 
 
+class RowFormats(dict[tuple[Shape, bytes], RowFormat]):
+    """The encodings of results under one client encoding and DateStyle, by shape and the packed formats of Bind."""
+
+    def __init__(self, session: Session, encoding: str) -> None:
+        self._session, self._encoding, self._style = session, encoding, session.date_style
+
+    def __missing__(self, key: tuple[Shape, bytes]) -> RowFormat:
+        made = RowFormat(key[0].columns or (), key[1], self._encoding, self._style, self._session.check_room)
+        remember(self, key, made)
+        return made
+
+
 class Output:
     """The unsent messages of one connection.
 
@@ -28,7 +39,8 @@ class Output:
         encoding: Python's name of `client_encoding`.
         date_style: the setting DateStyle, with the time zone.
         followed: the settings from which these two come.
-        reported: the settings that the client knows.
+        row_formats: the encodings of results under these settings.
+        reported: the settings that the client knows, or None if others have applied since.
         is_standby: the value of `in_hot_standby` that the client knows.
     """
 
@@ -40,13 +52,13 @@ class Output:
         self.reported: object = None
         self._session, self._send = session, send
         self._statuses: dict[str, str] = {}
-        self._row_formats: dict[tuple[Shape, bytes], RowFormat] = {}
+        self.row_formats = RowFormats(session, self.encoding)
 
     def greeting(self, cancel_key: bytes) -> bytes:
         """The messages that follow a successful login."""
         self.buffer += backend.authentication(backend.AUTHENTICATED)
         self.report_settings()
-        self.buffer += backend.message(b"K", cancel_key) + backend.READY[IDLE]
+        self.buffer += backend.message(b"K", cancel_key) + backend.READY_IDLE
         return self.take()
 
     def take(self) -> bytes:
@@ -58,14 +70,6 @@ class Output:
     def flush(self) -> None:
         """Send the buffer's content. Raises Error if the connection ends."""
         self._send(self.take())
-
-    def row_format(self, shape: Shape, formats: bytes) -> RowFormat:
-        """The encoding of a result, for the packed format codes of Bind."""
-        found = self._row_formats.get((shape, formats))
-        if found is None:
-            found = RowFormat(shape.columns or (), formats, self.encoding, self._session.check_room)
-            remember(self._row_formats, (shape, formats), found)
-        return found
 
     def add_notices(self, sqlstate: str = "") -> None:
         """Add the session's waiting notices, or only those with a SQLSTATE."""
@@ -79,12 +83,12 @@ class Output:
 
     def follow_settings(self) -> None:
         """A new `client_encoding` applies at once, although ParameterStatus reports it only before ReadyForQuery."""
-        settings = self._session.settings
-        self.followed, self.date_style = settings.values, self._session.date_style
-        encoding = python_encoding(settings.get("client_encoding")) or "utf-8"
-        if encoding != self.encoding:
-            self.encoding = encoding
-            self._row_formats.clear()
+        session = self._session
+        self.followed, self.reported = session.settings.values, None
+        encoding = python_encoding(session.settings.get("client_encoding")) or "utf-8"
+        if encoding != self.encoding or session.date_style is not self.date_style:
+            self.encoding, self.date_style = encoding, session.date_style
+            self.row_formats = RowFormats(session, encoding)
 
     def report_settings(self) -> None:
         """Add a ParameterStatus for each setting that has changed."""

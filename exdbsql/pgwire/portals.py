@@ -36,30 +36,26 @@ _CHANGES_NO_ROWS: Final = frozenset(
 )
 
 
-@dataclass(slots=True)
 class Portal:
     """A statement with its parameters. The first Execute runs it.
 
     Attributes:
-        is_simple: whether it belongs to a Query, whose answer includes the RowDescription.
         formats: the packed result formats of Bind.
+        is_small: whether the values are.
         rows: the result of a cursor, or one that arrives in batches. Other results are only in `answer`.
         position: the number of rows that have been sent.
         first, limit: the position at which the last Execute began, and its row limit.
         cursor: the entry of a named portal, which keeps its position between two Executes.
     """
 
-    statement: Statement
-    is_simple: bool = False
-    values: tuple[Any, ...] = ()
-    formats: bytes = b""
-    is_small: bool = True
+    is_small = True
     answer: Answer | None = None
     rows: ResultRows | None = None
-    position: int = 0
-    first: int = 0
-    limit: int = 0
+    position = first = limit = 0
     cursor: OpenCursor | None = None
+
+    def __init__(self, statement: Statement, values: tuple[Any, ...] = (), formats: bytes = b"") -> None:
+        self.statement, self.values, self.formats = statement, values, formats
 
 
 @dataclass(slots=True, eq=False)
@@ -106,7 +102,8 @@ def portal_of(cursor: OpenCursor) -> Portal:
     if isinstance(cursor, BoundCursor):
         portal = cursor.portal
     else:
-        portal = Portal(Statement(cursor.text, 0, "SELECT"), answer=(cursor.shape, [], -1, None), rows=cursor.rows)
+        portal = Portal(Statement(cursor.text, 0, "SELECT"))
+        portal.answer, portal.rows = (cursor.shape, [], -1, None), cursor.rows
     if portal.rows is not None:
         portal.position = min(cursor.position, len(portal.rows))
     elif portal.answer is not None:

@@ -1,6 +1,7 @@
 """Encodes results as RowDescription and DataRow messages."""
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from struct import Struct
 from typing import Any, Final
 
@@ -13,6 +14,7 @@ from exdbsql.pgwire.row_batches import Writer, row_writer
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 
 CHUNK_BYTES: Final = 256 * 1024
 """The output that is produced before the client has to read."""
@@ -42,9 +44,14 @@ class RowFormat:
     """
 
     def __init__(
-        self, columns: Sequence[ColumnInfo], formats: bytes, encoding: str, check_room: Callable[[int], None]
+        self,
+        columns: Sequence[ColumnInfo],
+        formats: bytes,
+        encoding: str,
+        style: DateStyle,
+        check_room: Callable[[int], None],
     ) -> None:
-        self._check_room = check_room
+        self._style, self._check_room = style, check_room
         self._encoders: list[Callable[[Any], bytes]] = []
         self._text_types: list[SqlType | None] = []
         fields = [INT16.pack(len(columns))]
@@ -56,8 +63,11 @@ class RowFormat:
             self._encoders.append(binary_codec(kind, encoding).encode if is_binary else _text_encoder(kind, encoding))
             self._text_types.append(None if is_binary else kind)
         self.description = backend.message(b"T", b"".join(fields))
-        self.write: Writer = self._interpret
+        self.write: Writer = self._in_style(self._interpret)
         self._written = 0
+
+    def _in_style(self, write: Writer) -> Writer:
+        return write if self._style is DEFAULT else partial(self._style.run, write)
 
     def _check_size(self, size: int) -> None:
         if size > CHUNK_BYTES:
@@ -66,7 +76,7 @@ class RowFormat:
     def _interpret(self, out: bytearray, rows: Sequence[Row], start: int, end: int, limit_bytes: int) -> int:
         self._written += end - start
         if self._written > _INTERPRETED_ROWS and 0 < len(self._encoders) <= _MAX_GENERATED_COLUMNS:
-            self.write = row_writer(self._text_types, self._encoders, self._check_size)
+            self.write = self._in_style(row_writer(self._text_types, self._encoders, self._check_size))
             return self.write(out, rows, start, end, limit_bytes)
         encoders, length, header, count = self._encoders, INT32.pack, _ROW_HEADER.pack, len(self._encoders)
         for position in range(start, end):

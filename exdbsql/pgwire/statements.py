@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from itertools import chain
+from struct import Struct
 from typing import Any, Final
 from weakref import ref
 
@@ -24,7 +25,7 @@ from exdbsql.common.binary_values import binary_codec, decode_text
 from exdbsql.common.result import Shape
 from exdbsql.engine.query.catalog.oids import type_oid
 from exdbsql.pgwire.backend import ResultTypeChanged
-from exdbsql.pgwire.frontend import binary_flags
+from exdbsql.pgwire.frontend import binary_flags, bind_layout
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.base.statements import first_keywords, first_word, split_statements
@@ -42,6 +43,8 @@ Decoder = Callable[[bytes], Any]
 _VALUE_BYTES: Final = 200
 _UNSPECIFIED: Final = (0, 705)
 _VOID: Final = 2278
+_NULL_LENGTH: Final = 2**32 - 1
+_read_length: Final = Struct("!I").unpack_from
 _NO_ROWS: Final = Shape("")
 
 
@@ -61,22 +64,25 @@ class Statement:
 
     Attributes:
         text: what the session runs; empty for an empty query.
+        offset: where it begins in the client's text.
         word: its first keyword.
+        is_simple: whether it belongs to a Query, whose answer includes the RowDescription.
     """
 
     plan: PlanOutline | None = None
+    is_simple = True
+    _shifts: Sequence[tuple[int, int]] = ()
 
-    def __init__(self, text: str, offset: int, word: str = "") -> None:
-        self.text = text
-        self.word = word or first_word(text)
-        self._shifts = [(0, offset)]
+    def __init__(self, text: str, offset: int, word: str) -> None:
+        self.text, self.offset, self.word = text, offset, word
 
     def locate(self, error: Error) -> None:
         """Make the position of an error refer to the client's text."""
         position = error.position
         if position is not None:
             is_own = error.statement is None or len(error.statement) == len(self.text)
-            error.position = position + sum(by for start, by in self._shifts if start <= position) if is_own else None
+            shift = self.offset + sum(by for start, by in self._shifts if start <= position)
+            error.position = position + shift if is_own else None
 
     def shape(self, session: Session) -> Shape:
         """The result's columns, without any effect of the statement."""
@@ -101,7 +107,7 @@ def statements_of(sql: str) -> list[Statement]:
     text = sql.rstrip("; \t\r\n")
     if ";" not in text and (word := first_word(text)):
         return [Statement(text, 0, word)]
-    return [Statement(*part) for part in split_statements(sql)] or [Statement("", 0)]
+    return [Statement(text, at, first_word(text)) for text, at in split_statements(sql)] or [Statement("", 0, "")]
 
 
 DESCRIBED_LATE: Final = frozenset({"SHOW", "DESCRIBE", "FETCH", "EXECUTE", "SCATTER", "GATHER"})
@@ -115,6 +121,7 @@ class ParsedStatement(Statement):
         source: the text that the client sent.
         oids: the parameter types.
         plan: the latest plan, or None for a utility statement.
+        result_formats: the packed result formats of the last Bind.
     """
 
     def __init__(self, session: Session, sql: str, oids: Sequence[int]) -> None:
@@ -123,7 +130,8 @@ class ParsedStatement(Statement):
             raise ProgrammingError(
                 "cannot insert multiple commands into a prepared statement", sqlstate=states.SYNTAX_ERROR
             )
-        super().__init__(parts[0].text, parts[0]._shifts[0][1])
+        super().__init__(parts[0].text, parts[0].offset, parts[0].word)
+        self.plan, self.is_simple = None, False
         self.source = sql
         declared = {n: _declared_type(oid, session) for n, oid in enumerate(oids) if oid not in (*_UNSPECIFIED, _VOID)}
         if unused := {n for n, oid in enumerate(oids) if oid == _VOID}:
@@ -133,8 +141,7 @@ class ParsedStatement(Statement):
                 casts = {
                     n: f"(${n + 1}::{session.names.shown_sql(stored_type_sql(kind))})" for n, kind in declared.items()
                 }
-                self.text, shifts = replace_placeholders(self.text, casts)
-                self._shifts += shifts
+                self.text, self._shifts = replace_placeholders(self.text, casts)
             inferred = self._plan(session) if self.text else []
         except Error as error:
             session.redact(error)
@@ -146,7 +153,8 @@ class ParsedStatement(Statement):
         self._types = [declared.get(n, kind) for n, kind in enumerate(inferred)]
         self.oids = [oids[n] if n in declared else type_oid(kind) for n, kind in enumerate(inferred)]
         self.type_names = tuple(map(str, self._types))
-        self._formats: tuple[bytes, str] | None = None
+        self._encoding, self._header, self.result_formats = "", b"", b""
+        self._trailer: bytes | None = None
         self._decoders: list[Decoder] = []
 
     def _plan(self, session: Session) -> list[SqlType]:
@@ -187,24 +195,41 @@ class ParsedStatement(Statement):
             raise ResultTypeChanged
         self.plan, self._cache = PlanOutline(new), ref(session.plans.statements)
 
-    def decode(self, formats: bytes, fields: Sequence[bytes | None], encoding: str) -> tuple[Any, ...]:
-        """The parameter values of a Bind message."""
-        if len(fields) != len(self.oids):
-            raise ProtocolError(
-                f"bind message supplies {len(fields)} parameters, but the prepared statement requires {len(self.oids)}"
-            )
-        if (formats, encoding) != self._formats:
-            flags = binary_flags(formats, len(fields), "parameters")
-            self._decoders = [_decoder(self._types[n], flags[n], encoding) for n in range(self._used)]
-            self._formats = formats, encoding
+    def decode(self, data: bytes, encoding: str) -> tuple[Any, ...]:
+        """The parameter values of a Bind message, from what follows its two names. This sets `result_formats`.
+
+        A client repeats the bytes before and after the values, so they are only examined when they change.
+        """
+        if encoding != self._encoding or not data.startswith(self._header):
+            self._choose_decoders(data, encoding)
+        at = len(self._header)
         values: list[Any] = []
         try:
-            for decode, field in zip(self._decoders, fields):  # noqa: B905 - unused parameters are dropped
-                values.append(None if field is None else decode(field))
+            for decode in self._decoders:
+                (length,) = _read_length(data, at)
+                at += 4
+                if length == _NULL_LENGTH:
+                    values.append(None)
+                else:
+                    values.append(decode(data[at : (at := at + length)]))
         except Error as error:
             error.position, error.context = None, f"portal parameter ${len(values) + 1}"
             raise
-        return tuple(values)
+        if data[at:] != self._trailer:
+            self.result_formats, self._trailer = bind_layout(data)[2], data[at:]
+        return tuple(values[: self._used])
+
+    def _choose_decoders(self, data: bytes, encoding: str) -> None:
+        formats, count, _ = bind_layout(data)
+        if count != len(self.oids):
+            raise ProtocolError(
+                f"bind message supplies {count} parameters, but the prepared statement requires {len(self.oids)}"
+            )
+        flags = binary_flags(formats, count, "parameters")
+        self._decoders = [
+            _decoder(self._types[n], flags[n], encoding) if n < self._used else bytes for n in range(count)
+        ]
+        self._encoding, self._header = encoding, data[: len(formats) + 4]
 
 
 @dataclass(frozen=True, slots=True)

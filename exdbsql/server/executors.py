@@ -45,6 +45,7 @@ class Executor:
         ending: the error that replaces 57014 while the connection ends.
         share: how many more statements may start before other connections have their turn.
         keeps_settings: whether the last statement cannot have changed settings or other session state.
+        checks_types: whether parameters may have other types than their placeholders, and so need another plan.
         is_in_pool: whether the caller runs within `offload`.
     """
 
@@ -52,8 +53,8 @@ class Executor:
         self.session = session
         self.request, self.cancelled, self.share = 0, -1, SHARE
         self.ending: Error | None = None
-        self.keeps_settings = self.is_in_pool = False
-        self._service, self._budget = service, service.loop_budget
+        self.keeps_settings = self.checks_types = self.is_in_pool = False
+        self._service, self._budget, self._database = service, service.loop_budget, service.database
         self._task = Task(session.cancellation, is_sending=session.streams.may_pause)
         self._plans, self._locks, self._forecast = session.plans, session.coordination, session.forecast
         self._run: Callable[..., Answer] = session.run
@@ -71,27 +72,32 @@ class Executor:
         if self.share < 0 or self.cancelled == self.request or self._locks.verifies:
             self.admit()
         run, planned = self._run, self._plans.planned.get(sql)
-        if planned is None and sql not in self._utilities:
-            planned = self._plans.of_known_shape(sql)
-        self.keeps_settings = False
         if planned is None:
             ends_work = self._utilities.get(sql)
-            if ends_work is None:
+            if ends_work is None and (planned := self._plans.of_known_shape(sql)) is None:
                 ends_work = self._classify(sql)
-            if ends_work is not None and (self._forecast.commits_soon if ends_work else self._forecast.is_at_hand):
-                return finish(run(sql, parameters, planned), argument)
-        elif is_small and self._forecast.never_blocks(planned):
+            if ends_work is not None and (self._forecast.commits_soon if ends_work else self._database.is_at_hand):
+                self.keeps_settings = False
+                return finish(run(sql, parameters), argument)
+        self.keeps_settings = False
+        if (
+            planned is not None
+            and is_small
+            and self._forecast.never_blocks(planned)
+            and (not (self.checks_types and parameters) or planned.stays_short(parameters))
+        ):
             if planned.is_short:
-                if not parameters or planned.stays_short(parameters):
-                    self.keeps_settings = True
-                    return finish(run(sql, parameters, planned), argument)
-            elif self._forecast.may_restart(planned, parameters):
+                self.keeps_settings = True
+                return finish(run(sql, parameters, planned), argument)
+            if self._forecast.may_restart(planned):
                 self.keeps_settings = True
                 if (answer := self._budget.run_in_loop(run, sql, parameters, planned)) is not None:
                     return finish(answer, argument)
                 run = partial(self._budget.run_in_pool, run)
         may_wait = planned is None and first_word(sql) in WAITS_FOR_NODES
-        return self.offload_statement(lambda: finish(run(sql, parameters, planned), argument), may_wait=may_wait)
+        return self.offload_statement(
+            partial(_run_and_finish, run, (sql, parameters, planned), finish, argument), may_wait=may_wait
+        )
 
     def _classify(self, sql: str) -> bool | None:
         """Add a utility statement to `_utilities` and return its entry. Return None if it has to run in the pool."""
@@ -161,6 +167,12 @@ class Executor:
         if isinstance(call.result, list):
             raise call.result.pop()  # its traceback refers to the call, which would make a cycle
         return cast(tuple[T], call.result)[0]
+
+
+def _run_and_finish(
+    run: Callable[..., Answer], arguments: tuple[Any, ...], finish: Callable[[Answer, Any], T], argument: object
+) -> T:
+    return finish(run(*arguments), argument)
 
 
 def not_begun() -> Error:

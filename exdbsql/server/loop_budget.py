@@ -50,6 +50,7 @@ class LoopBudget:
         if self._probation.get(plan, 1):
             return None
         fiber = getcurrent()
+        used_s = thread_time()
         self._running[fiber] = self._last_start = start = perf_counter()
         try:
             if not self._thread:
@@ -60,9 +61,9 @@ class LoopBudget:
             return None
         finally:
             del self._running[fiber]
-            if (seconds := perf_counter() - start) > QUICK_S:
-                # This clock includes waits and other threads, so a slight excess has a short probation.
-                self._probation[plan] = min(PROBATION_RUNS, int(seconds / QUICK_S) * 4)
+            if perf_counter() - start > QUICK_S and (used_s := thread_time() - used_s) > QUICK_S:
+                # That includes other fibers if the query has waited, so a slight excess has a short probation.
+                self._probation[plan] = min(PROBATION_RUNS, int(used_s / QUICK_S) * 4)
 
     def run_in_pool(self, run: Run, sql: str, parameters: Parameters, planned: PlannedStatement) -> Answer:
         """Run such a query in this pool thread, and record its CPU time."""

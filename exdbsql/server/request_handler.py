@@ -51,7 +51,7 @@ class RequestHandler:
         self, executor: Executor, frame_limit: int, names: bytes | None = None, replication: Replication | None = None
     ) -> None:
         self.session, self._executor = executor.session, executor
-        self.has_ended = False
+        self.has_ended, executor.checks_types = False, True
         self.has_records = True
         """Whether the client can decode row values. Otherwise it gets their text."""
         self._names = names

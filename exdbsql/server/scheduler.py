@@ -6,8 +6,8 @@
 3. Shutdown cancels the running request and rejects further requests for `GOODBYE_S`. Closing immediately would leave
    the outcome of a commit in transit unknown to the client.
 
-A protocol subclasses :class:`ScheduledConnection`. Its constructor sets `_handler`. It appends its input to `_queue`
-and then calls `_run_next`. The input is opaque to the scheduler, and replies are bytes. The handler passes long work
+A protocol subclasses :class:`ScheduledConnection`. Its constructor sets `_handler`. It passes its input to `_submit`,
+or appends it to `_queue` and then calls `_run_next`. The input is opaque to the scheduler, and replies are bytes. The handler passes long work
 to the pool through the connection's :class:`~exdbsql.server.executors.Executor`.
 """
 
@@ -15,6 +15,7 @@ import asyncio
 import os
 from abc import ABC, abstractmethod
 from collections import deque
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
 
@@ -73,7 +74,8 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._queue: deque[Input] = deque()
         self._running: Input | None = None
         self._is_running = self._is_closing = self._is_lost = self._is_plain = self._writes_directly = False
-        self._may_write = self._may_read = True
+        self._may_write = self._may_read = self._may_serve = True
+        self._when_idle: Callable[[], None] | None = None
         self._drained: Call | None = None
         self._farewell: Error | None = None
         self._cancel_again: asyncio.TimerHandle | None = None
@@ -134,11 +136,11 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
 
     def pause_writing(self) -> None:
         """Produce no output while the client does not read."""
-        self._may_write = False
+        self._may_write = self._may_serve = False
 
     def resume_writing(self) -> None:
         """Continue after `pause_writing`."""
-        self._may_write = True
+        self._may_write, self._may_serve = True, not self._is_closing and self._farewell is None
         self._wake_sender()
         self._run_next()
 
@@ -149,51 +151,70 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
 
     # --- scheduling --------------------------------------------------------------------------------------------------
 
+    def _submit(self, data: Input) -> None:
+        """Have input answered after all earlier input."""
+        if self._may_serve and not self._is_running:
+            self._fibers.begin(self._serve, data, self._cancellation)
+        elif not self._is_closing:
+            self._queue.append(data)
+            self._run_next()
+
     def _run_next(self) -> None:
         """Start a fiber for the queued input, unless the connection has one."""
         if not self._is_running:
             if self._farewell is not None:
                 self._refuse_queue(self._farewell)
-            elif self._queue or not self._may_read:
-                self._fibers.begin(self._serve, self._queue, self._cancellation)
+            elif self._queue and self._may_serve:
+                self._fibers.begin(self._serve, self._queue.popleft(), self._cancellation)
+            else:
+                self._read_if_room()
         if self._queue and len(self._queue) >= QUEUE_LIMIT:
             self._may_read = False
             self._transport.pause_reading()
 
-    def _serve(self, queue: deque[Input]) -> None:
-        """Answer the queued input in this fiber."""
-        handler, executor, idle_timeout = self._handler, self._executor, self._idle_timeout
+    def _read_if_room(self) -> None:
+        if not self._may_read and len(self._queue) <= QUEUE_LIMIT // 2:
+            self._may_read = True
+            self._transport.resume_reading()
+
+    def _serve(self, received: Input) -> None:
+        """Answer the input in this fiber, and then what has been queued."""
+        executor, idle_timeout = self._executor, self._idle_timeout
         self._is_running, executor.share = True, SHARE
         try:
-            while queue and self._may_write and not self._is_closing and self._farewell is None:
+            while True:
                 if idle_timeout.timer is not None:
                     idle_timeout.stop()
-                self._running = queue.popleft()
-                if reply := handler.reply(self._running):
+                self._running = received
+                if reply := self._handler.reply(received):
                     self._write(reply)
                 executor.request += 1
-                if handler.has_ended:
+                if self._handler.has_ended:
                     self._close()
                 if idle_timeout.unlimited_for is not self._session.settings.values and not self._is_lost:
                     idle_timeout.start()
+                if not (self._queue and self._may_serve):
+                    break
+                received = self._queue.popleft()
         except (Exception, StatementCancelled):  # an internal error, which the fiber logs
             self.cut_off()
-            self._served()
+            self._running, self._is_running = None, False
+            self._after_serving()
             raise
-        self._served()
-
-    def _served(self) -> None:
-        """Called when the connection's fiber has no more work."""
         self._running, self._is_running = None, False
-        if self._cancel_again is not None:
-            self._stop_cancelling()
+        if not (self._may_serve and self._may_read) or self._when_idle is not None:
+            self._after_serving()
+
+    def _after_serving(self) -> None:
+        """Do what had to wait until the connection's fiber has no more work."""
         if self._is_lost:
             self._end_session()
         elif self._farewell is not None:
             self._say_goodbye(self._farewell)
-        elif not self._may_read and len(self._queue) <= QUEUE_LIMIT // 2:
-            self._may_read = True
-            self._transport.resume_reading()
+        else:
+            self._read_if_room()
+            if self._when_idle is not None:
+                self._when_idle()
 
     # --- cancellation ------------------------------------------------------------------------------------------------
 
@@ -211,24 +232,21 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
 
     def _interrupt(self) -> None:
         """Cancel repeatedly until the request ends, because a statement is not cancellable in all of its phases."""
-        self._stop_cancelling()
+        if self._cancel_again is not None:
+            self._cancel_again.cancel()
+            self._cancel_again = None
         executor = self._executor
         if executor.cancelled == executor.request or executor.ending is not None:
             if self._running is not None and self in self._service.links:
                 self._cancel_again = asyncio.get_running_loop().call_later(CANCEL_AGAIN_S, self._interrupt)
             self._session.cancel()
 
-    def _stop_cancelling(self) -> None:
-        if self._cancel_again is not None:
-            self._cancel_again.cancel()
-            self._cancel_again = None
-
     # --- closing -----------------------------------------------------------------------------------------------------
 
     def connection_lost(self, error: Exception | None) -> None:
         """Cancel the running request, and close the session after it."""
         self._is_closing = self._is_lost = True
-        self._writes_directly = False
+        self._may_serve = self._writes_directly = False
         self._queue.clear()
         self._idle_timeout.stop()
         self._service.selector.readers.pop(self._descriptor, None)
@@ -245,7 +263,8 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
 
     def _close(self) -> None:
         """Take no more input, and close when the output has been sent."""
-        self._is_closing, self._writes_directly = True, False
+        self._is_closing = True
+        self._may_serve = self._writes_directly = False
         self._transport.close()
 
     def _terminate(self, error: Error) -> None:
@@ -267,6 +286,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     def end(self, error: Error) -> None:
         """Begin the shutdown (rule 3)."""
         self._farewell = self._executor.ending = error
+        self._may_serve = False
         self._interrupt()
         self._wake_sender()
         if not self._is_running:
@@ -284,7 +304,8 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
 
     def cut_off(self) -> None:
         """Drop the connection after the shutdown timeout, for example while a commit has no outcome."""
-        self._writes_directly = False
+        self._is_closing = True
+        self._may_serve = self._writes_directly = False
         if not self._is_lost:  # asyncio cannot abort a transport that has closed after it drained its buffer
             self._transport.abort()
 

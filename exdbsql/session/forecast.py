@@ -53,18 +53,9 @@ class Forecast:
         )
 
     @staticmethod
-    def may_restart(planned: PlannedStatement, parameters: Parameters) -> bool:
+    def may_restart(planned: PlannedStatement) -> bool:
         """Whether a plan is a query that never blocks, and that `Overrun` may interrupt."""
-        return (
-            not planned.writes
-            and planned.statement.is_restartable.get() is True
-            and (not parameters or planned.stays_short(parameters))
-        )
-
-    @property
-    def is_at_hand(self) -> bool:
-        """Whether a statement that touches no rows can run without blocking."""
-        return self._database.is_at_hand
+        return not planned.writes and planned.statement.is_restartable.get() is True
 
     def _write_blocks(self, planned: PlannedStatement) -> bool:
         """Whether a write waits for early data or sequence values, or flushes the disk in this thread."""

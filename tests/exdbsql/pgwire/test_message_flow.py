@@ -351,10 +351,12 @@ def mutated(data, rng):
 
 
 def decoded(parts):
+    endings = {kind: data for data, kind in frontend.ENDINGS.items()}
     reader, messages = frontend.MessageReader(1000), []
     try:
         for part in parts:
-            messages.extend((kind, body) for kind, body, _ in reader.feed(part))
+            for kind, body, _ in reader.feed(part):
+                messages += frames(endings[kind]) if kind in endings else [message(chr(kind), body)]
     except ProtocolError as error:
         messages.append(error.message)
     return messages
@@ -366,6 +368,27 @@ def test_decoding_does_not_depend_on_packet_boundaries(seed):
     for data, _ in FLOWS.values():
         data, size = mutated(data, rng), rng.randrange(1, 20)
         assert decoded([data]) == decoded(data[at : at + size] for at in range(0, len(data), size))
+
+
+@pytest.mark.parametrize("described", [b"", message("D", b"P\0")], ids=["plain", "described"])
+@pytest.mark.parametrize(
+    ("sql", "expected"),
+    [
+        ("SELECT 7", "1 2 {T}D:7 C ZI"),
+        (INSERT, "1 2 {n}C ZI"),
+        ("SELECT x", "E:42703 ZI"),
+        (f"{INSERT}, (1)", "1 2 {n}E:23505 ZI"),
+    ],
+)
+def test_a_request_that_ends_its_packet(pg, described, sql, expected):
+    expected = expected.format(T="T " * bool(described), n="n " * bool(described)).split()
+    with socket.socket(fileno=os.dup(pg.fileno())) as client:
+        client.settimeout(30)
+        answers = replies(client)
+        client.sendall(parse(sql) + bind() + described + execute() + SYNC)
+        assert [next(answers) for _ in expected] == expected
+        client.sendall(TERMINATE)
+        assert list(answers) == []
 
 
 def frames(data):

@@ -83,10 +83,12 @@ def test_savepoints_and_settings_stay_in_the_loop(run):
 
 def test_a_slow_query_returns_to_the_pool(run, monkeypatch):
     run(RANGE, 3)
-    monkeypatch.setattr(loop_budget, "perf_counter", itertools.count().__next__)
+    for clock in ("perf_counter", "thread_time"):
+        monkeypatch.setattr(loop_budget, clock, itertools.count().__next__)
     monkeypatch.setattr(loop_budget, "_is_overdue", lambda start: False)
     assert run(RANGE) == "loop"
-    monkeypatch.setattr(loop_budget, "perf_counter", float)
+    for clock in ("perf_counter", "thread_time"):
+        monkeypatch.setattr(loop_budget, clock, float)
     assert run(RANGE, PROBATION_RUNS) == "pool"
     assert run(RANGE) == "loop"
 
