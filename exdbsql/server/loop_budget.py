@@ -62,20 +62,22 @@ class LoopBudget:
         finally:
             del self._running[fiber]
             if perf_counter() - start > QUICK_S and (used_s := thread_time() - used_s) > QUICK_S:
-                # That includes other fibers if the query has waited, so a slight excess has a short probation.
-                self._probation[plan] = min(PROBATION_RUNS, int(used_s / QUICK_S) * 4)
+                self._probation[plan] = _runs_after(used_s)  # the time includes other fibers if the query has waited
 
     def run_in_pool(self, run: Run, sql: str, parameters: Parameters, planned: PlannedStatement) -> Answer:
         """Run such a query in this pool thread, and record its CPU time."""
         probation, plan, start = self._probation, id(planned.statement), thread_time()
         if len(probation) > KEPT_PLANS:
             probation.clear()
-        needed, probation[plan] = probation.get(plan, 1), PROBATION_RUNS
+        needed = probation.get(plan)
         try:
             return run(sql, parameters, planned)
         finally:
-            if thread_time() - start < QUICK_S:
-                probation[plan] = max(0, needed - 1)
+            used_s = thread_time() - start
+            if needed is None:  # this run may have compiled a further form of the plan
+                probation[plan] = int(used_s >= QUICK_S)
+            else:
+                probation[plan] = max(needed - 1, _runs_after(used_s))
 
     def _watch(self) -> None:
         thread, seen, idle_looks = self._thread, 0.0, 0
@@ -97,6 +99,11 @@ class LoopBudget:
         start = self._running.get(getcurrent())
         if start is not None and _is_overdue(start):
             raise Overrun
+
+
+def _runs_after(used_s: float) -> int:
+    """The probation for a run that took so long. A slight excess has a short one."""
+    return min(PROBATION_RUNS, int(used_s / QUICK_S) * 4)
 
 
 def _is_overdue(start: float) -> bool:
