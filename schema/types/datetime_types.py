@@ -18,7 +18,6 @@ from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS, BadSpelling, m
 from exdbsql.schema.values.infinity import INFINITE_TIMESTAMP, Infinite, midnight
 from exdbsql.schema.values.session_zone import (
     displayed,
-    offset_text,
     with_zone,
     without_zone,
 )
@@ -287,7 +286,10 @@ def format_timestamp(value: datetime) -> str:
     """``1999-01-08 04:05:06.789``, or what the DateStyle in force asks for."""
     if isinstance(value, Infinite):
         return value.isoformat()
-    style, clock = date_style.current.get(), format_time(value.time())
+    style = date_style.current.get()
+    if style.output == "ISO" and value.tzinfo is None:
+        return value.isoformat(" ").rstrip("0") if value.microsecond else value.isoformat(" ")
+    clock = format_time(value.time())
     if style.output != "Postgres":
         return f"{format_date(value.date())} {clock}"
     month = MONTHS[value.month - 1][:3]
@@ -299,8 +301,9 @@ def format_timestamptz(value: datetime) -> str:
     """``1999-01-08 04:05:06.789+00``, in the session's zone."""
     if isinstance(value, Infinite):
         return value.isoformat()
-    style, value = date_style.current.get(), _to_utc(value)
-    if style.zone is None:
-        return format_timestamp(value) + ("+00" if style.output == "ISO" else " UTC")
-    local = displayed(value)
-    return format_timestamp(local) + (offset_text(local.utcoffset()) if style.output == "ISO" else f" {local.tzname()}")
+    style, value = date_style.current.get(), value if value.tzinfo is UTC else _to_utc(value)
+    local = value if style.zone is None else displayed(value)
+    if style.output != "ISO":
+        return f"{format_timestamp(local)} {local.tzname()}"
+    text = local.isoformat(" ")  # the offset follows 19 characters, or 26 with a fraction
+    return (text[:26].rstrip("0") + text[26:] if local.microsecond else text).removesuffix(":00")
