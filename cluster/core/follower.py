@@ -46,7 +46,8 @@ class Follower:
         c = self.core
         if term < c.term:
             return False
-        c.adopt_term(term)
+        if term > c.term:
+            c.adopt_term(term)
         if c.role != FOLLOWER or c.leader != sender:
             c.become_follower(sender)
         c.heard_leader_ms = c.now
@@ -66,7 +67,7 @@ class Follower:
             if hint >= 0:
                 self._reply(sender, False, hint)
             return
-        if not self._take(m):
+        if m.entries and not self._take(m):
             return
         match = m.prev_index + len(m.entries)
         self.core.commit_to(min(m.commit, match))
@@ -129,7 +130,7 @@ class Follower:
             begins, before = entry.term != before, entry.term
             if index <= c.log.base_index:
                 continue
-            term = c.log.term_at(index)
+            term = None if index > c.log.last_index else c.log.term_at(index)
             if term == entry.term and (not begins or self._same_leader(term, entry.incarnation)):
                 continue
             if term is not None:

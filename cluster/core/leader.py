@@ -182,10 +182,10 @@ class Leader:
 
     def _heard(self, p: Progress, m: AppendReply | HeartbeatReply) -> None:
         p.heard_ms = self.core.now
-        self._learn(p, m.incarnation)
+        if p.incarnation != m.incarnation:
+            self._learn(p, m.incarnation)
         p.recovering = m.recovering
-        missed = p.mark != 0 and p.match >= p.mark and p.commit >= p.mark
-        if m.recovering and (p.mark == 0 or missed) and self.accepts():
+        if m.recovering and (p.mark == 0 or min(p.match, p.commit) >= p.mark) and self.accepts():
             c = self.core
             c.append(Entry(c.term, RECOVERY, self._id_of(p), p.incarnation, 0, 0, b""))
             p.mark = self._urgent = c.log.last_index
@@ -294,8 +294,10 @@ class Leader:
     def flush(self) -> None:
         """Commit what a quorum holds, go on with changes of members, and send everybody what it lacks."""
         c = self.core
-        self._commit()
         last = c.log.last_index
+        if last != c.commit:
+            self._commit()
+            last = c.log.last_index
         c.membership.proceed()
         if c.log.last_index != last:
             self._commit()
@@ -305,9 +307,11 @@ class Leader:
             c.read_service.flush()
         if self._asking:
             self._prefer_asking()
-        patient = self._may_wait_for_quick()
         for node_id, p in self.progress.items():
-            if node_id in c.present and not (patient and self._is_spared(node_id, p)):
+            lacks_nothing = p.next > c.log.last_index and p.sent_commit >= c.commit and p.state == REPLICATE
+            if lacks_nothing or node_id not in c.present:
+                continue
+            if node_id in c.grants.holders or not (self._is_spared(node_id, p) and self._may_wait_for_quick()):
                 self._feed(node_id, p)
         self.telling = False
 
@@ -344,7 +348,6 @@ class Leader:
         c = self.core
         return (
             to not in self._quick
-            and to not in c.grants.holders
             and to not in c.membership.joiners
             and to not in c.membership.farewells
             and p.state == REPLICATE
@@ -374,14 +377,19 @@ class Leader:
         if c.role != LEADER or c.log.last_index == c.commit:
             return
         own = c.stable if c.config.durable else c.log.last_index
-        if self._quick and not any(p.match > c.commit for p in self.progress.values()) and self._needs_others():
-            return  # nobody has acknowledged anything new
-        matches = [(i, p.match) for i, p in self.progress.items()]
-        matches.append((c.id, own))
-        index = c.grants.limit(self.committed(matches))
+        limit = c.grants.limit(c.log.last_index)
+        if limit <= c.commit:
+            return
+        matches, has_news = [(c.id, own)], False
+        for node_id, p in self.progress.items():
+            matches.append((node_id, p.match))
+            has_news |= p.match > c.commit
+        if not has_news and self._quick and self._needs_others():
+            return
+        index = min(limit, self.committed(matches))
         if index > c.commit and c.log.term_at(index) == c.term:
             self._note_news(c.commit + 1, index)
-            if c.config.lazy:
+            if c.config.lazy and (len(c.grants.holders) < len(self.progress) or not self._quick):
                 self._note_quick(index)
             c.commit_to(index)
 
@@ -395,10 +403,10 @@ class Leader:
         log = self.core.log
         for index in range(first, last + 1):
             entry = log.entry(index)
-            if entry.kind == COMMAND or entry.kind == READ_MARK:
-                self.hasten(entry.node_id, index)
-            else:
+            if entry.kind != COMMAND and entry.kind != READ_MARK:
                 self._news_for_all = index
+            elif entry.node_id != self.core.id:
+                self.hasten(entry.node_id, index)
 
     def _is_news(self, to: int, p: Progress) -> bool:
         """Whether a follower is to hear at once of what is committed."""
@@ -409,8 +417,10 @@ class Leader:
     def owes_news(self) -> bool:
         """Whether a follower that is there has not been sent the whole log, or not been told of all that is committed."""
         c = self.core
-        commit, last = c.commit, c.log.last_index
-        return any((p.sent_commit < commit or p.next <= last) and i in c.present for i, p in self.progress.items())
+        for node_id, p in self.progress.items():
+            if (p.sent_commit < c.commit or p.next <= c.log.last_index) and node_id in c.present:
+                return True
+        return False
 
     def committed(self, matches: list[tuple[int, int]]) -> int:
         """The highest index that a quorum holds, by what each node acknowledged."""

@@ -26,7 +26,7 @@ _PROPOSE: Final = _NUMBER_OF[Propose]
 def to_wire(m: Message) -> list[Any]:
     """The message as nested lists and tuples of int, bool, str and bytes."""
     if isinstance(m, Append):
-        kind, entries = _GUARDED_APPEND if isinstance(m, GuardedAppend) else _APPEND, entries_to_wire(m.entries)
+        kind, entries = _NUMBER_OF[type(m)], entries_to_wire(m.entries) if m.entries else []
         return [kind, m.cluster, m.term, m.prev_index, m.prev_term, entries, m.commit, m.prev_leader]
     if isinstance(m, AppendReply):
         return [_APPEND_REPLY, m.cluster, m.term, m.incarnation, m.recovering, m.success, m.match, m.commit]
@@ -46,8 +46,10 @@ def from_wire(wire: object) -> Message:
     Raises:
         ProtocolError: it is not one of our messages; names the kind and the field.
     """
-    if isinstance(wire, list) and (usual := _of_a_commit(wire)) is not None:
-        return usual
+    if type(wire) is list and wire and type(wire[0]) is int:
+        size, decode = _SHORT_WAYS.get(wire[0], _NO_SHORT_WAY)
+        if len(wire) == size and (usual := decode(wire)) is not None:
+            return usual
     if not isinstance(wire, (list, tuple)) or not wire:
         raise ProtocolError("a message must be a list that starts with its kind")
     kind = wire[0]
@@ -70,23 +72,12 @@ def configuration_from_wire(wire: object) -> Configuration:
 # ---- the short way: msgpack has no integer from 2^64 on, and numbers that are or-ed are negative where one of them is ----
 
 
-def _of_a_commit(wire: list[Any]) -> Append | AppendReply | Propose | None:
-    if not wire or type(wire[0]) is not int:
-        return None
-    kind: int = wire[0]
-    if kind in (_APPEND, _GUARDED_APPEND) and len(wire) == 8:
-        return _append(wire)
-    if kind == _APPEND_REPLY and len(wire) == 8:
-        return _append_reply(wire)
-    return _propose(wire) if kind == _PROPOSE and len(wire) == 4 else None
-
-
 def _append(wire: list[Any]) -> Append | None:
     kind, cluster, term, index, prev_term, entries, commit, leader = wire
     are_numbers = type(cluster) is type(term) is type(index) is type(prev_term) is type(commit) is type(leader) is int
     if not are_numbers or not isinstance(entries, list):
         return None
-    checked = tuple([_entry(item) for item in entries])
+    checked = tuple(map(_entry, entries))
     if kind == _APPEND:
         m = Append(cluster, term, index, prev_term, checked, commit, leader)
     else:
@@ -107,8 +98,18 @@ def _propose(wire: list[Any]) -> Propose | None:
     _, cluster, incarnation, proposals = wire
     if not (type(cluster) is type(incarnation) is int and isinstance(proposals, list)):
         return None
-    m = Propose(cluster, incarnation, tuple([_proposal(item) for item in proposals]))
+    m = Propose(cluster, incarnation, tuple(map(_proposal, proposals)))
     return m if m.cluster >= 0 and m.incarnation >= 0 else None
+
+
+_SHORT_WAYS: Final[dict[int, tuple[int, Callable[[list[Any]], Message | None]]]] = {
+    _APPEND: (8, _append),
+    _GUARDED_APPEND: (8, _append),
+    _APPEND_REPLY: (8, _append_reply),
+    _PROPOSE: (4, _propose),
+}
+"""The length and the decoder of each kind."""
+_NO_SHORT_WAY: Final = (0, _append)
 
 
 def _entry(wire: object) -> Entry:

@@ -529,7 +529,8 @@ class Core:
     @property
     def is_log_within_bounds(self) -> bool:
         """Whether it has no more entries and bytes than the settings say."""
-        return len(self.log) <= self.config.compact_entries and self.log.size <= self.config.compact_bytes
+        log, config = self.log, self.config
+        return log.last_index - log.base_index <= config.compact_entries and log.size <= config.compact_bytes
 
     def compact(self) -> None:
         """Compact the log to its bounds.
@@ -630,7 +631,7 @@ class Core:
         """
         if self.phase not in IN_CLUSTER:
             return False
-        if self.leader is not None and any(self.is_quorum_with(i) for i in self.present):
+        if self.leader is not None and any(map(self.is_quorum_with, self.present)):
             return True  # asked for each commit; by ranks, more than a quorum is one too
         if not self.rule.is_quorum(self.configuration, self.counting()):
             return False

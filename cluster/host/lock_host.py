@@ -1,6 +1,7 @@
 """Runs the lock protocol (cluster/locks/) on a node's replica and transport."""
 
 import time
+from collections.abc import Callable
 from typing import Any, Final
 
 from exdbsql.cluster.core.entries import COMMAND, Proposal
@@ -23,6 +24,8 @@ CONDITIONAL_BYTES: Final = 64 * 1024
 
 class NodeLockHost:
     """The :class:`~exdbsql.cluster.locks.service.LockHost` of one runtime."""
+
+    now: Callable[[], float] = staticmethod(time.monotonic)
 
     def __init__(
         self, ready_loop: ReadyLoop, levels: MemberLevels, weak: WeakLocks, sequences: SequenceStore | None = None
@@ -98,10 +101,6 @@ class NodeLockHost:
     def has_weak_locks(self, node_id: int) -> bool:
         """Whether a node knows weak table locks and all row lock modes."""
         return self._levels.known.get(node_id, 0) >= TABLE_LOCKS
-
-    def now(self) -> float:
-        """A monotonic time in seconds."""
-        return time.monotonic()
 
     def applied(self) -> int:
         """The log position that this node has applied."""

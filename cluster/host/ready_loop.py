@@ -61,7 +61,7 @@ SLOW_DISK_S: Final = 0.001
 
 SLOW_SAVES: Final = 8
 
-NEWS_S: Final = 0.002
+NEWS_S: Final = 0.005
 """For how long followers may be left without the news that something is committed, where none of them waits for it, in s."""
 
 

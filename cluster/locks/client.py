@@ -57,6 +57,7 @@ class LockClient:
     Attributes:
         guarded: the spaces in which optimistic commits must take locks. Any thread may read it.
         has_level_1_server: whether the server knows neither weak locks nor requests of several parts.
+        awaits_position: whether `advance` may have work.
         on_lost: called with a lock that a new server has refused, before the client forgets it.
     """
 
@@ -70,7 +71,7 @@ class LockClient:
     ) -> None:
         """`send` gets a message and whether it is urgent. `status_of` is `Replica.transaction_status`."""
         self.guarded: frozenset[Space] = frozenset()
-        self.has_level_1_server = False
+        self.has_level_1_server = self.awaits_position = False
         self.on_lost: Callable[[LockRequest], None] = lambda request: None
         self._node_id = node_id
         self._send = send
@@ -85,11 +86,6 @@ class LockClient:
         self._committing: dict[Owner, Origin | None] = {}
         """The proposals that end transactions, or None if the server will not release all their locks by itself."""
         self._held = LockTable()
-
-    @property
-    def awaits_position(self) -> bool:
-        """Whether `advance` may have work."""
-        return bool(self._unapplied) or self._contested is not None
 
     def acquire(self, *requests: LockRequest) -> None:
         """Request locks of one owner in one message. `notify` of the first request receives the outcome."""
@@ -229,7 +225,7 @@ class LockClient:
             if not request.lease_s:
                 self._held.grant(request)
         if position > self._applied():
-            self._unapplied[requests[0].owner] = (position, requests)
+            self._unapplied[requests[0].owner], self.awaits_position = (position, requests), True
         else:
             requests[0].notify(outcome)
 
@@ -259,3 +255,4 @@ class LockClient:
             if position <= applied:
                 del self._unapplied[owner]
                 requests[0].notify(GRANTED)
+        self.awaits_position = bool(self._unapplied) or self._contested is not None

@@ -125,10 +125,9 @@ class LockService:
         if self.server is not None:
             channel = self._clients.get(sender)
             if channel is not None and channel.epoch == epoch:
-                self.server.table.now = self._host.now()
+                self.server.table.now, self._is_due = self._host.now(), True
                 for message in channel.receive(*content):
                     self.server.receive(sender, message)
-                self._is_due = True
             return
         opens = epoch[0] == self._term and content[:2] == [0, 1]  # the first packet of a server
         if opens and (self._upstream is None or epoch > self._upstream.epoch):

@@ -13,6 +13,7 @@ a waiting request advances or a node reports its weak locks, are detected by `ex
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from functools import partial
 from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
@@ -189,12 +190,18 @@ class LockTable:
             outcome = self.acquire(request)
             if outcome == WAITING:
                 rest = requests[done:]
-                request.notify = lambda late: self.acquire_all(rest, notify) if late == GRANTED else notify(late)  # noqa: B023 - the loop ends here
+                request.notify = partial(self._go_on, rest, notify) if rest else notify
                 return
             if outcome != GRANTED:
                 notify(outcome)
                 return
         notify(GRANTED)
+
+    def _go_on(self, rest: list[LockRequest], notify: Callable[[object], object], outcome: object) -> None:
+        if outcome == GRANTED:
+            self.acquire_all(rest, notify)
+        else:
+            notify(outcome)
 
     def acquire_if_free(self, requests: list[LockRequest]) -> bool:
         """Grant all the requests if none of them would wait. Otherwise grant none."""
@@ -346,8 +353,11 @@ class LockTable:
     # Queues
 
     def _holders(self, request: LockRequest) -> list[Hold]:
-        holds = self._held.get(request.space, {})
-        found = [hold for hold, keys in holds.items() if hold[0] != request.owner and request.conflicts(hold[1], keys)]
+        found, wanted = [], request.keys
+        for hold, keys in self._held.get(request.space, {}).items():
+            may_conflict = not keys.isdisjoint(wanted) or ALL in keys or ALL in wanted  # saves the call
+            if may_conflict and hold[0] != request.owner and request.conflicts(hold[1], keys):
+                found.append(hold)
         return found if request.writers is None else [hold for hold in found if hold[0] in request.writers]
 
     def _ahead(self, request: LockRequest) -> list[LockRequest]:
@@ -431,11 +441,11 @@ class LockTable:
                 self._refuse(next((one for one in cycle if one.mode & IMPLICIT), request), DEADLOCK)
 
     def _is_awaited(self, request: LockRequest) -> bool:
-        return next(reversed(self._waiting)) != request.owner or any(
-            other.space == space and other.conflicts(hold[1], self._held[space][hold])
-            for space, hold in self._owned.get(request.owner, ())
-            for other in self._waiting.values()
-        )
+        for space, hold in self._owned.get(request.owner, ()):
+            for other in self._waiting.values():
+                if other.space == space and other.conflicts(hold[1], self._held[space][hold]):
+                    return True
+        return next(reversed(self._waiting)) != request.owner
 
     def _cycle(self, start: LockRequest) -> list[LockRequest]:
         """A shortest cycle of requests from `start`, each waiting for the owner of the next; empty if there is none."""

@@ -74,6 +74,7 @@ class Replica:
         self._duplicates = Deduplicator()
         self._agreements = Agreements()
         self._outbox = Outbox()
+        self._retry_ms = 4 * config.election_ms
         self._outcomes: list[tuple[int, object]] = []
         self._applied_term = 0
         self._stop_index: int | None = None
@@ -114,7 +115,7 @@ class Replica:
         if isinstance(message, Propose):
             self._on_propose(sender, message)
             return
-        if isinstance(message, Append):
+        if isinstance(message, Append) and message.entries:
             check_entries(message.entries)
         self.core.step(sender, message)
 
@@ -138,17 +139,19 @@ class Replica:
         """
         core = self.core
         self._dirty = False
-        self._route_proposals()
+        if self._outbox.unsettled or not self._own.may_propose:
+            self._route_proposals()
         core.flush()
         if core.out and core.applied < core.commit and not self._put_off and not self._is_last_turn():
             self._put_off = self._dirty = True  # others go on meanwhile: what they are told does not wait for this node
         else:
             self._put_off = False
-            self._apply_committed()
-            if self._end_together():
+            if core.applied < core.commit or self._fenced:
+                self._apply_committed()
+            if (self._stop_index is not None or self._agreements.asked_to_stop) and self._end_together():
                 core.flush()
                 self._apply_committed()
-            if not self._is_last_turn():  # then more is applied than was ever saved
+            if not (core.is_log_within_bounds or self._is_last_turn()):  # then more is applied than was ever saved
                 core.compact()
         if core.reads.is_busy:
             core.reads.advance()
@@ -159,7 +162,8 @@ class Replica:
         if self._passed:
             core.events += self._passed
             self._passed = []
-        ready = Ready(core.marker, core.persistence.take(), core.remove_marker, core.out, self._outcomes, core.events)
+        save = core.persistence.take() if self.config.durable else None
+        ready = Ready(core.marker, save, core.remove_marker, core.out, self._outcomes, core.events)
         if core.remove_marker:
             core.holds_what_it_promised = False  # the disk is erased, and stays so
         core.marker, core.remove_marker, core.out, core.events = None, False, [], []
@@ -214,7 +218,7 @@ class Replica:
         reaches the log first, and only the first entry with a number counts (R4).
         """
         self._check_may_submit()
-        self._route_proposals(even_none=True)  # a new route must not resend this one
+        self._route_proposals()  # a new route must not resend this one
         return self._outbox.add_conditional(command)
 
     def append_conditional(self, node_id: int, incarnation: int, proposal: Proposal, is_admitted: bool) -> int:
@@ -423,23 +427,21 @@ class Replica:
 
     # ---- proposals ----
 
-    def _route_proposals(self, *, even_none: bool = False) -> None:
+    def _route_proposals(self) -> None:
         """To whoever leads; into the own log if that is this node."""
         core = self.core
         if core.leader is None or core.phase not in IN_CLUSTER:
             return
         if not self._own.may_propose:
             self._begin_incarnation()
-        elif not (self._outbox.unsettled or even_none):
-            return
         elif core.role == LEADER:
             if core.leading.accepts():
-                proposals = self._outbox.take((core.id, core.term), core.now, self._retry_ms())
+                proposals = self._outbox.take((core.id, core.term), core.now, self._retry_ms)
                 if proposals:
                     self._append(core.id, core.incarnation, tuple(proposals))
         elif core.leader in core.present:
-            route = (core.leader, core.term)
-            for some in batches(self._outbox.take(route, core.now, self._retry_ms())):
+            proposals = self._outbox.take((core.leader, core.term), core.now, self._retry_ms)
+            for some in batches(proposals) if proposals else ():
                 core.send(core.leader, Propose(core.cluster, core.incarnation, some))
 
     def _begin_incarnation(self) -> None:
@@ -452,9 +454,6 @@ class Replica:
             self._append(core.id, core.incarnation, wish)
         elif wish and core.leader is not None:
             core.send(core.leader, Propose(core.cluster, core.incarnation, wish))
-
-    def _retry_ms(self) -> int:
-        return 4 * self.config.election_ms
 
     def _on_propose(self, sender: int, m: Propose) -> None:
         core = self.core
@@ -522,7 +521,8 @@ class Replica:
         origin = _of_fields(Origin, (entry.node_id, entry.incarnation, entry.number))
         result = self._machine.apply(index, origin, entry.data)
         self._duplicates.record(entry, result is None or not isinstance(result, Exception))
-        self._settle(entry.node_id, entry.incarnation, entry.number, result)
+        if entry.node_id == self.core.id:
+            self._settle(entry.node_id, entry.incarnation, entry.number, result)
 
     def _apply_own(self, index: int, entry: Entry) -> None:
         """An entry of the cluster's own that some node waits for."""

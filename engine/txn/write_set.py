@@ -39,9 +39,6 @@ class TableWrites:
     def to_wire(self) -> list[Any]:
         """Table, shape, the keys, and the row of each."""
         rows = self.rows
-        if isinstance(rows, dict) and len(rows) == 1:  # most often; compiled, this makes no iterators
-            for key, row in rows.items():
-                return [self.table_id, self.shape, (key,), (row,)]
         return [self.table_id, self.shape, list(rows), list(rows.values())]
 
 
@@ -74,12 +71,20 @@ class WriteSet:
     def from_bytes(data: bytes | bytearray | memoryview, stores: Mapping[int, TableStore] = {}) -> "WriteSet":
         """Decode a write set, whose rows share the values of `stores`. Invalid data raises ProtocolError."""
         try:
-            unpacked = _array(unpack_changes(data, 1))
-            tables = tuple([_table_writes(_array(table), stores) for table in _array(unpacked[1])])
+            unpacked, tables = unpack_changes(data, 1), []
+            if not (isinstance(unpacked, tuple) and isinstance(unpacked[1], tuple)):
+                raise TypeError("expected arrays")
+            for table in unpacked[1]:
+                if not isinstance(table, tuple):
+                    raise TypeError(f"expected an array, not {table!r:.40}")
+                table_id, shape, keys, rows = table
+                store = stores.get(table_id)
+                writes = rows_by_key(keys, rows, store if store is not None and store.shape == shape else None)
+                tables.append(TableWrites(int(table_id), str(shape), writes))
             if len(unpacked) == 2:
-                return WriteSet(_number(unpacked[0]), tables)
+                return WriteSet(int(unpacked[0]), tuple(tables))
             waivers = {(str(table), str(key)): dict.fromkeys(values) for table, key, values in unpacked[3:]}
-            return WriteSet(_number(unpacked[0]), tables, tuple(map(reads_from_wire, unpacked[2])), waivers)
+            return WriteSet(int(unpacked[0]), tuple(tables), tuple(map(reads_from_wire, unpacked[2])), waivers)
         except (TypeError, ValueError, IndexError, KeyError, OverflowError) as problem:
             raise ProtocolError(f"invalid write set: {problem}") from problem
 
@@ -117,23 +122,6 @@ def rows_by_key(keys: Any, rows: Any, store: TableStore | None = None) -> dict[K
             untrack_rows(batch)
         writes.update(zip(some, batch, strict=True))
     return writes
-
-
-def _array(value: object) -> tuple[Any, ...]:
-    if not isinstance(value, tuple):
-        raise TypeError(f"expected an array, not {value!r:.40}")
-    return value
-
-
-def _number(value: Any) -> int:
-    return value if type(value) is int else int(value)
-
-
-def _table_writes(table: tuple[Any, ...], stores: Mapping[int, TableStore]) -> TableWrites:
-    table_id, shape, keys, rows = table
-    store = stores.get(table_id)
-    writes = rows_by_key(keys, rows, store if store is not None and store.shape == shape else None)
-    return TableWrites(_number(table_id), str(shape), writes)
 
 
 def write_set_of(

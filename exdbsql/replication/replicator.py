@@ -79,6 +79,7 @@ class Replication:
         start_timeout_s: how long the first use of a replicated table waits for membership.
 
     Attributes:
+        node: the cluster node, after `attach_node`.
         log: the state machine for the cluster node.
         storage: the storage of a durable node, or None.
         is_ready: the node has synchronised with a quorum or recovered its rows from disk. Until then, tables would
@@ -100,7 +101,7 @@ class Replication:
         self.is_ready = self._is_member = False
         self._engine = engine
         self._start_timeout_s = start_timeout_s
-        self._node: Node | None = None
+        self.node: Any = None
         self._prepared: dict[bytes, PreparedCommit] = {}
         self._unknown: dict[str, bytes] = {}
         self._tokens = itertools.count()
@@ -144,7 +145,7 @@ class Replication:
             send_early: send rows of large transactions while they run.
             awaits_seed: the log on the disk does not have the seed rows yet.
         """
-        self._node = node
+        self.node = node
         self._send_early(send_early)
         self._save_folder = self._kept.save_folder = save_folder
         if self.storage is not None:
@@ -167,12 +168,6 @@ class Replication:
     def _send_early(self, whether: bool) -> None:
         if whether != (self.log.early is not None):
             self.log.early = early_data.EarlyData(self.node, self._part_prefix) if whether else None
-
-    @property
-    def node(self) -> Any:
-        """The cluster node."""
-        assert self._node is not None, "attach_node must be called first"
-        return self._node
 
     async def listen_beside(self, clients: Fibers) -> None:
         """Run the node in the event loop of an SQL service; see :meth:`ClusterNode.listen_beside`."""
@@ -525,8 +520,8 @@ class Replication:
 
     def after_fork(self) -> None:
         """Close inherited descriptors, so that peers notice when the parent exits."""
-        if self._node is not None:
-            let_go(self._node.descriptors())
+        if self.node is not None:
+            let_go(self.node.descriptors())
 
     def close(self) -> None:
         """Leave the cluster. Prepared commits stay on disk, because the next incarnation may receive them."""

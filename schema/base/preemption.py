@@ -6,7 +6,7 @@ It costs a few nanoseconds while no thread is asked to pause. :mod:`exdbsql.serv
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Final
 
 preempted: Final[dict[int, Callable[[], None]]] = {}
@@ -29,16 +29,20 @@ def give_way() -> bool:
     return True
 
 
-@contextmanager
-def blocking() -> Iterator[None]:
+def blocking() -> AbstractContextManager[None]:
     """Give up the calling thread's worker and time slice while it waits for another session or process.
 
     Otherwise waiters could occupy all workers, and the statement that they wait for would never start. In a thread
     without a scheduler this has no effect.
     """
-    if not is_scheduled():
-        yield
-        return
+    return _blocked() if is_scheduled() else _UNSCHEDULED
+
+
+_UNSCHEDULED = nullcontext()
+
+
+@contextmanager
+def _blocked() -> Iterator[None]:
     try:
         current.on_blocking(True)
         yield
