@@ -17,6 +17,7 @@ class LockCalls:
     def __init__(self, listener: Listener, require_quorum: Callable[[], None], weak: WeakLocks) -> None:
         self.weak = weak
         self._listener = listener
+        self._is_running = False
         self.require_quorum = require_quorum
 
     @property
@@ -33,15 +34,14 @@ class LockCalls:
         """Return the outcome, or a call that will have it or an error. The caller must be shielded from cancellation."""
         call = Request(self._run_calls)
         requests[0].notify = call.settle
-        self.weak.calls.append(lambda: self.client.acquire(*requests))
-        self._listener.run_or_put(call)
-        return call.result if isinstance(call.result, int) else call
+        self._run(call, LockClient.acquire, *requests)
+        result = call.result
+        return result if isinstance(result, int) else call
 
     def call(self, wanted: SequenceCall) -> Call:
         """Ask the sequence server; see :meth:`LockClient.call`. The caller must be shielded from cancellation."""
         call = Request(self._run_calls)
-        self.weak.calls.append(lambda: self.client.call(wanted, call.settle))
-        self._listener.run_or_put(call)
+        self._run(call, LockClient.call, wanted, call.settle)
         return call
 
     def poll(self, request: LockRequest) -> None:
@@ -51,24 +51,33 @@ class LockCalls:
 
     def unlock(self, request: LockRequest) -> None:
         """Undo a request."""
-        self._listener.put(self._request(lambda: self.client.unlock(request)))
+        self._put(None, LockClient.unlock, request)
 
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """Release the locks of a transaction or a session."""
-        put = self._listener.put if session_ends else self._listener.run_or_put
-        put(self._request(lambda: self.client.release(owner, session_ends)))
+        (self._put if session_ends else self._run)(None, LockClient.release, owner, session_ends)
 
     def listing(self) -> list[LockInfo]:
         """The cluster-wide locks that this node's sessions hold or await."""
         found = self._listener.call("listing locks", lambda call: call.settle(self.client.listing()))
         return cast(list[LockInfo], found) if isinstance(found, list) else []
 
-    def _request(self, action: Callable[[], None]) -> Request:
-        self.weak.calls.append(action)
-        return Request(self._run_calls)
+    def _run(self, call: Request | None, method: Callable[..., object], *arguments: object) -> None:
+        """Call a method of the client now if the caller is in the event loop and no earlier call waits, or queue it."""
+        if self._is_running or self.weak.calls or not self._listener.in_loop:
+            self._put(call, method, *arguments)
+            return
+        host = self._listener.runtime.locks
+        try:
+            self._is_running = True  # a destructor may make the next call in the middle of this one
+            method(host.service.client, *arguments)
+            host.flush_soon()
+        finally:
+            self._is_running = False
+
+    def _put(self, call: Request | None, method: Callable[..., object], *arguments: object) -> None:
+        self.weak.calls.append(lambda: method(self.client, *arguments))
+        self._listener.put(call or Request(self._run_calls))
 
     def _run_calls(self, _: Request) -> None:
         self.weak.run_calls()
-        service = self._listener.runtime.locks.service
-        if service.server is not None:  # a free lock is then granted before the caller waits
-            service.flush()

@@ -52,6 +52,14 @@ class NodeLockHost:
         is_connected = core.leader == core.id or core.leader in transport.up_peers()
         self.advisory.look(reaches_leader=is_connected and core.has_quorum())
 
+    def flush_soon(self) -> None:
+        """Follow a direct call of the client. A leader answers at once; a follower's requests of one turn share a packet."""
+        transport = self._ready_loop.transport
+        if self.service.server is not None or transport is None or transport.turn.selector is None:
+            self.service.flush()
+        else:
+            transport.turn.selector.post(self.service.send_requests)
+
     def submit(self, command: bytes, locks: CommitLocks) -> int:
         """Propose a commit together with what it asks of the lock server. Return its number, or 0 if it is refused."""
         core, client = self._core, self.service.client

@@ -22,6 +22,7 @@ from exdbsql.cluster.features import CURRENT_READS, MemberLevels
 from exdbsql.cluster.host.admission import Admission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
+from exdbsql.cluster.host.demand_transfer import Demand, follow_demand
 from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.exchange_worker import ExchangeWorker
 from exdbsql.cluster.host.first_level import FirstLevel
@@ -187,6 +188,7 @@ class Runtime:
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
         self.contention_transfer = ContentionTransfer(self)
         self.reachability_transfer = ReachabilityTransfer(self)
+        self._demand = Demand()
         self._machine = machine
         self._on_change = on_change
         self._transport: TcpTransport | None = None
@@ -388,6 +390,7 @@ class Runtime:
             self.departure.stop_without_quorum()
             self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)
             self.reachability_transfer.look(loop.time())
+            follow_demand(self, self._demand, loop.time())
         self.contention_transfer.look(loop.time())
         self.ready_loop.tend_disk()
         self.ready_loop.work()
@@ -534,8 +537,12 @@ class Runtime:
         """Handle a peer's frame. Raises ProtocolError if it is malformed."""
         if self.ready_loop.ended:
             return
-        self.ready_loop.schedule_run()
         kind: int = frame[0]
+        if kind == LOCKS:  # the lock host schedules a run if it uses the replica
+            self.locks.service.receive(node_id, frame[1:])
+            self.locks.service.flush()
+            return
+        self.ready_loop.schedule_run()
         if kind == CONSENSUS and len(frame) == 2:
             message = from_wire(frame[1])
             try:
@@ -544,8 +551,6 @@ class Runtime:
                 raise
             except Exception as error:  # noqa: BLE001  it ends the node, and is told
                 self.ready_loop.fail(error)
-        elif kind == LOCKS:
-            self.locks.service.receive(node_id, frame[1:])
         elif kind == STOP:
             self.departure.hear(node_id)
         elif kind == GIL_CONTENTION:

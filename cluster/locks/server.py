@@ -11,6 +11,7 @@ the commit index. A transaction of one statement may take no locks at all. The s
 they are free, and later grants name the position of that entry.
 """
 
+from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Iterable
 from functools import partial
 from typing import Final, Protocol
@@ -56,6 +57,7 @@ class LockServer:
 
     Attributes:
         committing: the proposal that ends the transaction of each owner, while its outcome is unknown.
+        requests: how often each node has asked for locks or sequence values. The host may clear it.
     """
 
     def __init__(
@@ -72,6 +74,7 @@ class LockServer:
         self._send = send
         self._log = log
         self.committing: dict[Owner, Origin] = {}
+        self.requests: Counter[int] = Counter()
         self._examined_at = 0
         self._grace_ends = now + GRACE_S
         self._released_at = 0
@@ -198,6 +201,7 @@ class LockServer:
                 self.table.unlock(request)
             case (messages.DRAW, int(session), int(number), int(sequence_id), int(count), locks, spaces) if count >= 0:
                 requests = [messages.from_wire(node_id, fields) for fields in locks]
+                self.requests[node_id] += 1
                 answer = partial(self._answer_draw, (node_id, session), number, requests, tuple(map(tuple, spaces)))
                 if self.sequences is None:
                     answer(UNORDERED)
@@ -211,12 +215,14 @@ class LockServer:
                 raise ValueError("unknown kind of message")
 
     def _acquire(self, number: int, requests: list[LockRequest]) -> None:
+        self.requests[requests[0].owner[0]] += 1
         for request in requests:
             if request.space == RELATIONS:
                 self._contest(requests)
         self.table.acquire_all(requests, partial(self._answer, *requests[0].owner, number))
 
     def _commit_if_free(self, node_id: int, requests: list[LockRequest], proposal: Message) -> None:
+        self.requests[node_id] += 1
         is_free = self.table.are_free(requests)
         position = self._log.append(node_id, proposal, is_free)
         if is_free and position:

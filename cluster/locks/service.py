@@ -147,6 +147,11 @@ class LockService:
         if self._upstream is not None and self._upstream.is_due:
             self._upstream.flush()
 
+    def send_requests(self) -> None:
+        """The part of `flush` that sends the client's messages to another node. It does not use the log."""
+        if self._upstream is not None and self._upstream.is_due:
+            self._upstream.flush()
+
     def _serve(self, server: LockServer) -> None:
         server.table.now = self._host.now()
         server.end_contests()

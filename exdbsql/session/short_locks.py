@@ -57,7 +57,10 @@ class ShortLocks(LockOwner):
             return True
         else:
             wanted = self._wanted(grouped(needs))
-            if self.commits_next and are_unchanged(transaction, needs, children) and self.postpone(wanted):
+            may_repeat = (
+                self.commits_next and not transaction.given_values.statement
+            )  # or it would skip sequence values
+            if may_repeat and are_unchanged(transaction, needs, children) and self.postpone(wanted):
                 return True
             self.begin_statement()
             self.acquire_all(wanted)
