@@ -114,9 +114,10 @@ def write_summary(root: Path) -> None:
     summary = list(summarize(root / PAGE))
     lines = [row("Work", "Relative to", *SERIES), "|---|---|---|---|"]
     lines += [row(headline.title, headline.peer, *map(_cell, spreads)) for headline, spreads in summary]
-    for name, _, value in ratios(read_block(root / PAGE, "memory")):
-        if ": Memory" in name:
-            lines.append(f"\nRows and indexes take **{value:.1f}** times as much memory as PostgreSQL needs on disk.")
+    if sizes := [value for name, _, value in ratios(read_block(root / PAGE, "memory")) if ": Memory" in name]:
+        lines.append(
+            f"\nA server's memory is up to **{max(sizes):.1f}** times the size of the same table on PostgreSQL's disk."
+        )
     for path in (PAGE, README):
         write_block(root / path, "summary", "\n".join(lines))
     chart = draw([(headline.title, headline.peer, spreads) for headline, spreads in summary], SERIES)

@@ -1,0 +1,61 @@
+"""benchmarks/publish.py derives the summary and the chart from the tables of docs/performance.md."""
+
+import importlib
+import re
+import shutil
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+ROOT = Path(__file__).resolve().parent.parent
+
+
+@pytest.fixture
+def publish(monkeypatch):
+    monkeypatch.syspath_prepend(ROOT / "benchmarks")
+    return importlib.import_module("publish")
+
+
+@pytest.fixture
+def copy(publish, tmp_path):
+    (tmp_path / "docs").mkdir()
+    for path in (publish.PAGE, publish.README):
+        shutil.copy(ROOT / path, tmp_path / path)
+    return tmp_path
+
+
+def test_the_published_summary_and_chart_match_the_tables(publish, copy):
+    publish.write_summary(copy)
+    for path in (publish.PAGE, publish.README, publish.CHART):
+        assert (copy / path).read_bytes() == (ROOT / path).read_bytes(), path
+
+
+def test_the_summary_has_the_mean_and_the_range_of_each_cluster(publish, copy):
+    rates = {"Select-only, a": [100, 25, 50], "Select-only, b": [100, 400, 50], "TPC-B, a": [100, 10, 20]}
+    table = importlib.import_module("report").comparison("Rate", ["PostgreSQL", *publish.SERIES], rates, is_rate=True)
+    publish.write_block(copy / publish.PAGE, "pgbench", "\n".join(table))
+    publish.write_summary(copy)
+    lines = publish.read_block(copy / publish.README, "summary").splitlines()
+    assert lines[2:4] == [
+        "| pgbench, select-only | PostgreSQL | **1.00** (0.25 to 4.00) | **0.50** |",
+        "| pgbench, TPC-B | PostgreSQL | **0.10** | **0.20** |",
+    ]
+    assert {"pgbench, TPC-B", "0.10", "0.20"} <= set(ElementTree.parse(copy / publish.CHART).getroot().itertext())
+
+
+@pytest.mark.parametrize("status", [0, 1, 77])
+def test_only_a_section_that_succeeds_replaces_its_figures(publish, copy, monkeypatch, status):
+    (copy / "benchmarks").mkdir()
+    (copy / "benchmarks/sysbench.py").write_text(f"print('new figures'); raise SystemExit({status})")
+    monkeypatch.setattr(publish, "ROOT", copy)
+    publish.write_block(copy / publish.PAGE, "sysbench", "old figures")
+    assert publish.run_section("sysbench", copy, is_trial=False) == status
+    assert publish.read_block(copy / publish.PAGE, "sysbench").endswith(f"{'old' if status else 'new'} figures\n\n")
+
+
+def test_each_benchmark_program_is_a_section_or_listed(publish):
+    listed = set(re.findall(r"^\| `(\w+\.py)", (ROOT / publish.PAGE).read_text(encoding="utf-8"), re.MULTILINE))
+    sections = {section.command.split()[0] for section in publish.SECTIONS.values()}
+    programs = {path.name for path in ROOT.glob("benchmarks/*.py") if '"__main__"' in path.read_text(encoding="utf-8")}
+    assert listed | sections == programs - {"publish.py", "cluster_node.py"}
