@@ -1,7 +1,7 @@
 """Log entries and the messages on the commit path: Propose, Append and AppendReply.
 
-The rules of :mod:`.messages` apply. Instances must not be modified. They are plain classes with an explicit
-``__init__``, because the compiled build needs the interpreter to create and read named tuples and frozen dataclasses.
+The rules of :mod:`.messages` apply. Instances must not be modified. They are not frozen, because a frozen dataclass
+is slow to create.
 """
 
 from dataclasses import dataclass
@@ -19,7 +19,7 @@ FENCE: Final = 7
 ENTRY_KINDS: Final = ("noop", "command", "config", "recovery", "meeting", "verdict", "read mark", "fence")
 
 
-@dataclass(slots=True, init=False, unsafe_hash=True)
+@dataclass(slots=True, unsafe_hash=True)
 class Entry:
     """One entry of the replicated log."""
 
@@ -36,19 +36,8 @@ class Entry:
     """The proposer will never again propose a number up to this one; bounds the memory that R4 needs."""
     data: bytes
 
-    def __init__(
-        self, term: int, kind: int, node_id: int, incarnation: int, number: int, low: int, data: bytes
-    ) -> None:
-        self.term = term
-        self.kind = kind
-        self.node_id = node_id
-        self.incarnation = incarnation
-        self.number = number
-        self.low = low
-        self.data = data
 
-
-@dataclass(slots=True, init=False, unsafe_hash=True)
+@dataclass(slots=True, unsafe_hash=True)
 class Proposal:
     """An entry on its way to the leader; the leader adds the term, the message says who asks."""
 
@@ -57,14 +46,8 @@ class Proposal:
     low: int
     data: bytes
 
-    def __init__(self, kind: int, number: int, low: int, data: bytes) -> None:
-        self.kind = kind
-        self.number = number
-        self.low = low
-        self.data = data
 
-
-@dataclass(slots=True, init=False, unsafe_hash=True)
+@dataclass(slots=True, unsafe_hash=True)
 class Propose:
     """Proposals of one node for the leader, in the order of their numbers."""
 
@@ -72,13 +55,8 @@ class Propose:
     incarnation: int
     proposals: tuple[Proposal, ...]
 
-    def __init__(self, cluster: int, incarnation: int, proposals: tuple[Proposal, ...]) -> None:
-        self.cluster = cluster
-        self.incarnation = incarnation
-        self.proposals = proposals
 
-
-@dataclass(slots=True, init=False, unsafe_hash=True)
+@dataclass(slots=True, unsafe_hash=True)
 class Append:
     """Entries that follow (prev_index, prev_term) in the leader's log."""
 
@@ -90,24 +68,6 @@ class Append:
     commit: int
     prev_leader: int
     """Incarnation of the leader that began prev_term in the sender's log, 0 where that is not known (R5)."""
-
-    def __init__(
-        self,
-        cluster: int,
-        term: int,
-        prev_index: int,
-        prev_term: int,
-        entries: tuple[Entry, ...],
-        commit: int,
-        prev_leader: int,
-    ) -> None:
-        self.cluster = cluster
-        self.term = term
-        self.prev_index = prev_index
-        self.prev_term = prev_term
-        self.entries = entries
-        self.commit = commit
-        self.prev_leader = prev_leader
 
     def repeats(self, other: "Append") -> bool:
         """Whether this certainly equals another message, judged without comparing entry contents."""
@@ -132,7 +92,7 @@ class GuardedAppend(Append):
     __slots__ = ()
 
 
-@dataclass(slots=True, init=False, unsafe_hash=True)
+@dataclass(slots=True, unsafe_hash=True)
 class AppendReply:
     """A follower's answer to an Append."""
 
@@ -144,14 +104,3 @@ class AppendReply:
     match: int
     """On success: the log equals the leader's up to here. Else: the index to try next is at most one above."""
     commit: int
-
-    def __init__(
-        self, cluster: int, term: int, incarnation: int, recovering: bool, success: bool, match: int, commit: int
-    ) -> None:
-        self.cluster = cluster
-        self.term = term
-        self.incarnation = incarnation
-        self.recovering = recovering
-        self.success = success
-        self.match = match
-        self.commit = commit

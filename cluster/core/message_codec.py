@@ -215,12 +215,6 @@ def _configuration(value: object) -> Configuration:
     return _record(Configuration, value)  # type: ignore[no-any-return]  # of the class asked for
 
 
-def field_types(cls: Any) -> dict[str, Any]:
-    """The fields of a message, or of a part of one, with their types."""
-    items = {"entries": tuple[Entry, ...], "proposals": tuple[Proposal, ...]}  # a compiled class says just `tuple`
-    return {name: items.get(name, hint) for name, hint in get_type_hints(cls).items()}
-
-
 _CHECKS: dict[object, Callable[[object], Any]] = {
     int: _int,
     bool: _bool,
@@ -236,7 +230,7 @@ _CHECKS: dict[object, Callable[[object], Any]] = {
     Lineage: _lineage,
 }
 _FIELDS: dict[Any, tuple[tuple[str, Callable[[object], Any]], ...]] = {
-    cls: tuple((name, _CHECKS[hint]) for name, hint in field_types(cls).items())
+    cls: tuple((name, _CHECKS[hint]) for name, hint in get_type_hints(cls).items())
     for cls in (*MESSAGE_KINDS, Entry, Proposal, Member, Configuration, Watermark)
 }
 

@@ -5,6 +5,7 @@ no reply is sent before the state it depends on is durable, and that a crash can
 """
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from exdbsql.cluster.core.configuration import Configuration, Member
@@ -177,6 +178,7 @@ Event = (
 )
 
 
+@dataclass(slots=True, eq=False)
 class Ready:
     """One turn's work for the host, in this order.
 
@@ -192,21 +194,9 @@ class Ready:
         events: what changed, in order.
     """
 
-    # No dataclass: mypyc would leave its __init__ to the interpreter, and one is made for each turn.
-    __slots__ = ("events", "marker", "messages", "outcomes", "remove_marker", "save")
-
-    def __init__(
-        self,
-        marker: Marker | None,
-        save: Save | None,
-        remove_marker: bool,
-        messages: list[tuple[int, Message]],
-        outcomes: list[tuple[int, object]],
-        events: list[Event],
-    ) -> None:
-        self.marker = marker
-        self.save = save
-        self.remove_marker = remove_marker
-        self.messages = messages
-        self.outcomes = outcomes
-        self.events = events
+    marker: Marker | None
+    save: Save | None
+    remove_marker: bool
+    messages: list[tuple[int, Message]]
+    outcomes: list[tuple[int, object]]
+    events: list[Event]

@@ -89,7 +89,7 @@ FAR_S: Final = 0.0002
 """Where the network takes longer than this to the nearest node and back, in s, it is most of what a commit takes. (Loopback has 10 µs.)"""
 
 INCARNATION_BITS: Final = 62
-"""Each entry of the log names an incarnation, and the compiled build keeps so many bits without an object for them."""
+"""The size of the random number that identifies one start of a node."""
 
 FIRST_COMMAND_S: Final = 3.0
 """Seconds after which a follower proposes the first command itself, because the leader may have none."""

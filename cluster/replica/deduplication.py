@@ -143,8 +143,7 @@ class Deduplicator:
 
     def record(self, entry: Entry, committed: bool) -> None:
         """Record the outcome of an admitted entry."""
-        # Any: of a tuple whose type it knows, compiled code makes another object for each use.
-        name: Any = (entry.node_id, entry.incarnation, entry.number)
+        name = (entry.node_id, entry.incarnation, entry.number)
         self._outcomes[name] = committed
         self._order.append(name)
         if len(self._order) > KEPT_OUTCOMES:

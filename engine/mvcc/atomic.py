@@ -13,7 +13,7 @@ gh-97922).
   unchanged.
 
 `slice_of` and `copy_of` first release an empty container. The interpreter reuses it from its free list without a
-collection. This module must therefore not be compiled.
+collection.
 """
 
 from collections.abc import Reversible

@@ -438,8 +438,8 @@ class TableStore:
         snapshots = open_snapshots()
         if snapshots is None:
             return
-        # Many keys may share a chain. Any: of a tuple whose type it knows, compiled code makes another object for each use.
-        chains: dict[Key, Any] = self.chains
+        # Many keys may share a chain.
+        chains = self.chains
         known: dict[int, Any] = {}
         for key in keys:
             if key not in chains:

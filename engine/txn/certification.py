@@ -109,8 +109,7 @@ class CertificationHistory:
 
     def note(self, position: int, origin: int, store: TableStore, keys: Sequence[Key]) -> None:
         """Keep the keys of one table that an entry changed; that they were is in `touched` already."""
-        # Any: of a tuple whose type it knows, compiled code makes another object for each use, and one of them would be out of sight.
-        remembered: Any = (position, origin, store.definition.id, store.touched, keys)
+        remembered = (position, origin, store.definition.id, store.touched, keys)
         untrack(remembered)
         self.entries.append(remembered)
         if len(keys) >= BULK:

@@ -65,7 +65,6 @@ class PreparedCommit:
         packed: the result of `to_bytes`, for `is_in`.
     """
 
-    # No dataclass: mypyc would leave its __init__ to the interpreter, and one is made for each commit.
     __slots__ = ("definitions", "is_open", "local_changes", "local_reads", "packed", "reserved_in", "write_set")
 
     def __init__(

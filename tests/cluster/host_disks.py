@@ -1,17 +1,12 @@
 """A disk of a few lines for the host's tests: files that outlive a killed process."""
 
-import copyreg
 import pickle
 from collections.abc import Iterator
-from dataclasses import astuple
 from pathlib import Path
 from typing import Any
 
-from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
 from exdbsql.cluster.replica.disk import replay
-
-copyreg.pickle(Entry, lambda entry: (Entry, astuple(entry)))  # a compiled class is not made without its arguments
 
 
 class FileDisk:

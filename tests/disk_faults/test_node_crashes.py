@@ -21,7 +21,7 @@ from waiting import eventually
 
 from ..exdbsql.real_nodes import nodes
 
-pytestmark = [pytest.mark.slow, pytest.mark.patches]
+pytestmark = pytest.mark.slow
 THREE = (1, 1, 1)
 SCATTERED = set(range(1, 8))
 OWN_ROW = 100

@@ -179,7 +179,6 @@ def go_on(cluster: LocalCluster, node: int) -> None:
                 connection.execute("INSERT INTO sites VALUES (?, ?, 'XX')", (number, f"site {number}"))
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize("others_write", [False, True])
 def test_a_node_that_is_killed_within_a_commit_has_all_of_it_when_it_is_ready(
     dying_nodes: DyingNodes, others_write: bool
@@ -211,7 +210,6 @@ def notes(cluster: LocalCluster, node: int) -> list[tuple[object, ...]]:
         return connection.execute("SELECT id, note FROM observations ORDER BY id").fetchall()
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize("others_write", [False, True])
 def test_a_target_that_is_killed_before_it_takes_the_rows_of_a_scatter_has_them_when_it_is_ready(
     dying_nodes: DyingNodes, others_write: bool
@@ -241,7 +239,6 @@ def test_a_target_that_is_killed_before_it_takes_the_rows_of_a_scatter_has_them_
     assert notes(cluster, 0) == [(1, "sleet"), (2, "hail")]
 
 
-@pytest.mark.patches
 def test_a_target_that_is_killed_while_a_scatter_is_given_up_takes_nothing(dying_nodes: DyingNodes) -> None:
     cluster = dying_nodes
     cluster.start_all(TAKING)

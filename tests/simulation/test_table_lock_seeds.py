@@ -57,7 +57,6 @@ def do_nothing(_):
     return lambda *_: None
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize(
     ("target", "method", "breaker", "symptom"),
     [

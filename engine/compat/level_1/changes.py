@@ -93,12 +93,12 @@ def _without_session(*_: Any) -> tuple[DateStyle, None]:
     return ISO_ONLY, None
 
 
-@LEVEL_1.replaces(expression_checks.needs_transaction)  # type: ignore[has-type, unused-ignore]  # mypyc checks this module first
+@LEVEL_1.replaces(expression_checks.needs_transaction)
 def _is_volatile(_: AnyFunction, value: Expr) -> bool:
     return expression_checks.is_volatile(value)
 
 
-@LEVEL_1.replaces(altered_rows.write_all_rows)  # type: ignore[has-type, unused-ignore]  # mypyc checks this module first
+@LEVEL_1.replaces(altered_rows.write_all_rows)
 def _write_all_rows(current: AnyFunction, action: altered_rows.Action, *arguments: Any) -> None:
     *_, seen = arguments
     is_computed = volatile_column(action.statement, action.made, action.new) is not None

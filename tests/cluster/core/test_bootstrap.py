@@ -86,7 +86,6 @@ def test_a_change_that_others_never_heard_of_makes_no_second_founder() -> None:
     assert [m.rank for m in cluster.nodes[0].status().members] == [0, 1, 1]
 
 
-@pytest.mark.patches
 def test_each_by_its_own_list_would_found_two(monkeypatch: pytest.MonkeyPatch) -> None:
     """What the rule about the founder is for."""
     monkeypatch.setattr(Bootstrap, "_common_list", lambda founding, everyone: founding._remembered().members)

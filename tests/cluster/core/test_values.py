@@ -195,7 +195,6 @@ def test_what_the_origin_has_settled_is_void() -> None:
     assert memory.status(Origin(1, 9, 3)) == "void"
 
 
-@pytest.mark.patches
 def test_what_was_forgotten_is_not_taken_for_void(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(deduplication, "KEPT_OUTCOMES", 2)
     memory = begun(9)
@@ -263,7 +262,6 @@ def test_who_is_no_member_is_over_until_its_node_begins_again() -> None:
         assert one.admit(entry(1, 1, incarnation=8))
 
 
-@pytest.mark.patches
 def test_what_is_forgotten_of_an_incarnation_that_is_over_is_not_taken_for_void(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -67,7 +67,6 @@ def beginning(made: Cluster) -> HeldBack:
     return held
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize("call", ["scatter", "gather"])
 def test_an_exchange_waits_for_a_node_that_does_not_know_the_table_yet(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str
@@ -94,7 +93,6 @@ def test_an_exchange_waits_for_a_node_that_does_not_know_the_table_yet(
         assert getattr(report, "travelled", report) == ({("z", 0, LATE): 1} if call == "scatter" else {})
 
 
-@pytest.mark.patches
 def test_a_node_that_stays_behind_is_named_in_the_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(exchange_calls, "DEFINED_S", 0.05)
     with cluster(tmp_path, ranks=(1, 1, 0)) as made:

@@ -3,8 +3,6 @@
 import threading
 from pathlib import Path
 
-import pytest
-
 from exdbsql.cluster.host.leader_transfer import FRESH_S, REST_S, SAMPLES, WINDOWS, GilContention
 from waiting import eventually
 
@@ -44,7 +42,6 @@ def test_one_late_window_or_a_machine_on_which_all_are_late_is_no_reason() -> No
     assert short.successor([(1, 1)], 1.0) is None and all_late.successor([(1, 1)], 1.0) is None
 
 
-@pytest.mark.patches
 def test_commits_go_on_while_the_leadership_moves(tmp_path: Path) -> None:
     with cluster(tmp_path) as made:
         former = made.nodes[0].node.status().leader

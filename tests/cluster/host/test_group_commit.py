@@ -56,7 +56,6 @@ def test_commands_do_not_wait_for_long_for_threads_that_are_being_woken(tmp_path
             hosted.node._listener.wakeups.waking = True
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize(
     ("rounds", "age_s", "is_far", "waits"),
     [(0, -60, False, False), (1, -60, False, True), (1, 60, False, False), (2, 60, False, True), (5, -60, True, False)],
@@ -81,7 +80,6 @@ def test_another_group_follows_one_that_is_slow_and_no_more(
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="the system does not tell")
-@pytest.mark.patches
 def test_a_node_knows_how_far_the_others_are(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with cluster(tmp_path) as made:
         runtimes = [hosted.node._runtime for hosted in made.nodes.values()]

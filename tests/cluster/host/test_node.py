@@ -124,7 +124,6 @@ def test_without_quorum_nothing_commits_and_the_sum_is_told(tmp_path: Path) -> N
         assert first.machine.values == {"k": "3 of 4 is enough"}
 
 
-@pytest.mark.patches
 def test_each_loss_of_the_quorum_has_its_own_grace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A commit that began when the quorum was back, and met its next loss, was given up when the first loss was over."""
     with cluster(tmp_path, (1,)) as made:
@@ -718,7 +717,6 @@ def test_transaction_status_tells_what_became_of_one(tmp_path: Path) -> None:
             node.transaction_status("what")
 
 
-@pytest.mark.patches
 def test_what_was_given_up_and_never_came_is_known_to_be_void(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A proposal is lost on its way to the leader; nobody has to commit anything else for its outcome to be known."""
     with cluster(tmp_path) as made:

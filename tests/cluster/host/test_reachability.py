@@ -48,7 +48,6 @@ def _leader(made: Cluster) -> int:
     return leader
 
 
-@pytest.mark.patches
 def test_a_node_that_its_leader_cannot_reach_commits_under_one_that_reaches_both(
     three: Cluster, cuts: set[frozenset[int]]
 ) -> None:
@@ -61,7 +60,6 @@ def test_a_node_that_its_leader_cannot_reach_commits_under_one_that_reaches_both
     three.same_state()
 
 
-@pytest.mark.patches
 def test_a_node_that_is_cut_off_says_who_does_not_answer(three: Cluster, cuts: set[frozenset[int]]) -> None:
     alone = three.nodes[2].node
     cuts.update((frozenset((0, 2)), frozenset((1, 2))))
@@ -142,7 +140,6 @@ def test_garbage_is_refused(frame: list[Any]) -> None:
         ReachabilityTransfer(Any).received(1, frame)  # type: ignore[arg-type]  # not asked for anything
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize(
     ("is_changing", "says"),
     [(False, "node {} could not be changed within"), (True, "the change of node {} was not decided")],
@@ -167,7 +164,6 @@ def test_a_rank_for_a_node_that_does_not_answer_holds_up_nobody_and_is_not_given
     eventually(lambda: three.nodes[away].node.members()[away].qrank == 0, "the rank")
 
 
-@pytest.mark.patches
 def test_of_two_histories_one_stops_keeps_its_data_and_says_so(tmp_path: Path, cuts: set[frozenset[int]]) -> None:
     """R5, where the application's rule has said yes to both sides of a cut."""
     keep_alive = {"keepAliveTime": KEEP_ALIVE_MS, "connectTimeout": 500}

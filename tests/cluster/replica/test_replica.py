@@ -226,7 +226,6 @@ def test_nodes_that_have_forgotten_everything_are_no_quorum() -> None:
     )
 
 
-@pytest.mark.patches
 def test_recovering_nodes_are_no_quorum_without_half_that_remembers() -> None:
     """A node has asked and may vote, but nothing ended its recovery before the leader went: nobody can be elected."""
     cluster = cluster_of(1, 1, 1)

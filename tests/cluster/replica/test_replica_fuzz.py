@@ -6,7 +6,7 @@ an exception, or have it keep what it does not need.
 
 from contextlib import suppress
 from random import Random
-from typing import Any
+from typing import Any, get_type_hints
 
 import msgpack
 import pytest
@@ -15,7 +15,7 @@ from replicas import cluster_of
 from exdbsql.cluster.core import messages as msg
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.entries import CONFIG, MEETING, VERDICT, Entry, Proposal
-from exdbsql.cluster.core.message_codec import configuration_to_wire, field_types, from_wire, to_wire
+from exdbsql.cluster.core.message_codec import configuration_to_wire, from_wire, to_wire
 from exdbsql.cluster.replica.agreements import exit_of
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.schema.errors import ProtocolError
@@ -33,7 +33,7 @@ class Nonsense:
 
     def message(self) -> msg.Message:
         cls = self.rng.choice([*KINDS, msg.Hello])
-        made = cls(*(self.value(name, hint) for name, hint in field_types(cls).items()))
+        made = cls(*(self.value(name, hint) for name, hint in get_type_hints(cls).items()))
         return from_wire(msgpack.unpackb(msgpack.packb(to_wire(made))))
 
     def value(self, name: str, hint: Any) -> Any:

@@ -52,7 +52,6 @@ def test_threads_that_are_woken_one_after_another_all_wake_up_though_some_have_g
     assert all(submission.result == "done" for submission in submissions)
 
 
-@pytest.mark.patches
 def test_a_thread_wakes_up_though_the_one_that_was_to_wake_it_was_interrupted(monkeypatch: pytest.MonkeyPatch) -> None:
     """Ctrl-C hits the main thread when it has taken somebody off the wakeup queue's list, and has woken nobody yet."""
     wakeups = WakeupQueue()

@@ -37,7 +37,6 @@ def test_small_appends_follow_a_large_one_until_all_of_them_are_acknowledged() -
     assert [lanes.choose(one, _append(201 + i), 10) for i in range(MOST_BEHIND + 1)] == [0] * MOST_BEHIND + [None]
 
 
-@pytest.mark.patches
 def test_a_node_sends_by_these_lanes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     send = TcpTransport.send_packed
     lanes: list[int | None] = []

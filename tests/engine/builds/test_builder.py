@@ -20,8 +20,6 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 
-pytestmark = pytest.mark.patches
-
 COLUMNS = "id int, few int, many int, word text"
 TABLE = f"CREATE TABLE t ({COLUMNS}, PRIMARY KEY (id))"
 INDEXES = (

@@ -3,7 +3,9 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from exdbsql.engine.mvcc.versions import Chain, links, longer, row_at, thinned, trimmed
+from exdbsql import load_dictionary
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import THIN_AT_DEPTH, Chain, links, longer, row_at, thinned, trimmed
 
 
 def chain_of(versions: list[int]) -> Chain | None:
@@ -49,3 +51,13 @@ def test_thinning_leaves_no_more_links_than_snapshots_and_one(changes: set[int],
     kept = thinned(chain, sorted(snapshots))
     assert len(links(kept)) <= len(snapshots) + 1
     assert kept is not None and kept[0] == chain[0]
+
+
+def test_keys_that_share_a_chain_share_it_when_it_is_thinned() -> None:
+    store = TableStore(load_dictionary("CREATE TABLE t (k int PRIMARY KEY, v int)").tables["t"], 0)
+    for version in range(1, THIN_AT_DEPTH + 1):
+        store.changed_at = version
+        store.apply(store, version, {key: (key, version) for key in range(20)})
+    store.thin(lambda: [2])
+    assert len(set(map(id, store.chains.values()))) == 1 and len(links(store.chains[0])) == 2
+    assert store.rows_at(2) == {key: (key, 2) for key in range(20)}

@@ -168,7 +168,6 @@ def test_an_empty_database_travels_too(make_database: Make) -> None:
     assert target.tables == {}
 
 
-@pytest.mark.patches
 def test_nobody_sees_the_definitions_without_their_rows(
     source: Database, make_database: Make, monkeypatch: Any
 ) -> None:

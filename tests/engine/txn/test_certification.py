@@ -165,7 +165,6 @@ def test_beyond_the_window_a_snapshot_is_too_old(cluster: Cluster) -> None:
     assert lost.sqlstate == "72000"
 
 
-@pytest.mark.patches
 def test_the_memory_is_bounded_and_pruned_by_position(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(certification, "WINDOW", 3)
     for number in range(20):
@@ -176,7 +175,6 @@ def test_the_memory_is_bounded_and_pruned_by_position(cluster: Cluster, monkeypa
         assert db.tables["t"].touched[1] == (20, 0)
 
 
-@pytest.mark.patches
 def test_large_entries_that_change_the_same_rows_are_not_remembered_over_and_over(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -189,7 +187,6 @@ def test_large_entries_that_change_the_same_rows_are_not_remembered_over_and_ove
         assert len(db.certification.entries) == 100
 
 
-@pytest.mark.patches
 def test_a_node_that_joined_remembers_no_more_than_the_others(
     cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -204,7 +201,6 @@ def test_a_node_that_joined_remembers_no_more_than_the_others(
         assert sum(len(keys) for *_, keys in joined.certification.entries) <= 4000 + 3 * len(rows)
 
 
-@pytest.mark.patches
 def test_the_memory_is_gone_through_in_small_steps(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also where it is long, and nothing is left of most entries: others wait for the commit meanwhile."""
     monkeypatch.setattr(certification, "SPARE", 50 * BULK)
@@ -219,7 +215,6 @@ def test_the_memory_is_gone_through_in_small_steps(cluster: Cluster, monkeypatch
             assert len(memory.entries) <= before + 4 * len(rows)
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize("seed", range(4))
 def test_what_is_not_remembered_twice_changes_no_verdict(
     make_database: Make, monkeypatch: pytest.MonkeyPatch, seed: int
@@ -254,7 +249,7 @@ def test_what_is_not_remembered_twice_changes_no_verdict(
 
 
 def test_what_is_remembered_is_out_of_the_collectors_sight(cluster: Cluster, request: pytest.FixtureRequest) -> None:
-    """Also in the compiled build, and before the collector looks: where it stayed in its sight, there was a full collection each few seconds."""
+    """They are untracked before the collector runs. Otherwise a full collection follows every few seconds."""
     request.addfinalizer(gc.enable)
     gc.disable()
     assert cluster.commit(0, (1, 1, "a")) is None

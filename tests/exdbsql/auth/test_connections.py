@@ -121,7 +121,6 @@ def test_errors_do_not_quote_the_password(service, password):
     assert "sesame" not in "".join(traceback.format_exception(caught.value))
 
 
-@pytest.mark.patches
 def test_the_client_checks_the_signature_of_the_server(serve, monkeypatch):
     monkeypatch.setattr("exdbsql.auth.scram.ServerExchange.verify", Mock(return_value="v=AAAA"))
     with pytest.raises(OperationalError, match="signature"):

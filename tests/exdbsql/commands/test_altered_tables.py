@@ -8,8 +8,6 @@ import exdbsql as exdb
 from exdbsql import api
 from exdbsql.session.transaction_block import TransactionBlock
 
-pytestmark = pytest.mark.patches
-
 QUERY = "SELECT sum(v) FROM t"
 
 

@@ -59,7 +59,6 @@ def test_refusals_write_nothing(tmp_path):
     assert not (tmp_path / "node2.toml").exists()
 
 
-@pytest.mark.patches
 def test_adding_a_host_can_be_repeated_after_a_failure(tmp_path, monkeypatch):
     def full_disk(path, text):
         raise OSError(28, "No space left on device", str(path))

@@ -10,7 +10,6 @@ from exdbsql.daemon import ports
 from loopback import free_ports
 
 
-@pytest.mark.patches
 def test_a_reservation_lasts_until_it_is_released(monkeypatch):
     first = free_ports(3).start
     monkeypatch.setattr(ports, "PORTS", range(first, first + 3))

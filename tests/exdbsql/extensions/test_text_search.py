@@ -95,7 +95,6 @@ def test_the_vocabulary_gives_what_the_parser_gives():
         assert documents.lexemes(english, text) == list(documents._parsed(english, text)), text
 
 
-@pytest.mark.patches
 def test_the_vocabularies_are_bounded(monkeypatch):
     monkeypatch.setattr(documents, "_MAX_CACHED", 50)
     for vocabulary in documents._vocabularies:

@@ -91,7 +91,6 @@ def test_a_node_shows_its_rows_while_it_is_alone(tmp_path: Path) -> None:
         assert len(digests(made)) == 1
 
 
-@pytest.mark.patches
 def test_a_write_waits_once_for_the_others(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     waits: list[float | None] = []
 

@@ -10,8 +10,6 @@ from waiting import eventually
 
 from ..real_nodes import nodes
 
-pytestmark = pytest.mark.patches
-
 
 @pytest.fixture
 def announced(monkeypatch):

@@ -117,7 +117,6 @@ def test_open_transactions_count_in_turn(cons, isolation, row_locks):
     assert run(cons[1], "SELECT id FROM item ORDER BY id") == [2, 5, 7]
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize(
     "sql",
     [
@@ -144,7 +143,6 @@ def test_values_travel_with_the_locks(cons, requests, sql):
     assert run(cons[1], "SELECT max(id) = count(*) FROM child") == [True]
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize("key", ["PRIMARY KEY", ""])
 def test_a_short_form_draws_with_its_locks_and_a_failed_one_takes_one_value(cons, requests, monkeypatch, key):
     everywhere(cons, f"CREATE TABLE note (id serial {key}, code int UNIQUE)")
@@ -190,7 +188,6 @@ BULK = {
 }
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize("kind", BULK)
 def test_a_bulk_statement_draws_exactly_its_values_at_once(cons, requests, kind):
     BULK[kind](cons[0])
@@ -198,7 +195,6 @@ def test_a_bulk_statement_draws_exactly_its_values_at_once(cons, requests, kind)
     assert run(cons[1], "SELECT nextval('item_id_seq')") == [301]
 
 
-@pytest.mark.patches
 def test_a_long_insert_draws_exactly_the_values_of_each_batch(cons, requests):
     run(cons[0], "INSERT INTO item (name) SELECT 'a' FROM generate_series(1, 2100)")
     assert requests.count(messages.DRAW) <= 6  # A batch may span two of the leader's reservations.
@@ -206,7 +202,6 @@ def test_a_long_insert_draws_exactly_the_values_of_each_batch(cons, requests):
     assert run(cons[1], "SELECT nextval('item_id_seq')") == [2101]
 
 
-@pytest.mark.patches
 def test_a_statement_gives_back_what_it_guessed_too_many(cons, requests):
     sql = "SELECT max(CASE WHEN n % 2 = 0 THEN nextval('s') END) FROM generate_series(1, 600) n"
     assert run(cons[0], sql) == [300]

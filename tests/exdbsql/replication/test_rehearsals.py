@@ -22,8 +22,6 @@ from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
 
-pytestmark = pytest.mark.patches
-
 ROWS = 300
 SCHEMA = "CREATE TABLE other (id serial PRIMARY KEY)"
 LARGE = (

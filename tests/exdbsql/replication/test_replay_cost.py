@@ -43,7 +43,6 @@ def cluster(folder):
         yield made.connect(0), [folder / "0", folder / "1"]
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize("kind", CHURN)
 @pytest.mark.parametrize("database", [standalone, cluster])
 def test_short_ddl_triggers_a_checkpoint_only_if_its_table_is_large(tmp_path, monkeypatch, database, kind):
@@ -59,7 +58,6 @@ def test_short_ddl_triggers_a_checkpoint_only_if_its_table_is_large(tmp_path, mo
         eventually(lambda: all(newest_checkpoint(folder) > old for folder, old in zip(folders, before, strict=True)))
 
 
-@pytest.mark.patches
 def test_many_small_changes_count_also_across_restarts(tmp_path, monkeypatch):
     monkeypatch.setattr(checkpoints, "SHORT_REPLAY_S", 50 * replay_cost.CHANGE_S)
     numbers = []
@@ -73,7 +71,6 @@ def test_many_small_changes_count_also_across_restarts(tmp_path, monkeypatch):
     assert 3 <= len(set(numbers)) <= 4
 
 
-@pytest.mark.patches
 def test_a_large_database_tolerates_as_much_replay_as_its_loading_takes(tmp_path, monkeypatch):
     monkeypatch.setattr(replay_cost, "ROW_S", 0.01)
     with standalone(tmp_path) as (connection, _):
@@ -86,7 +83,6 @@ def test_a_large_database_tolerates_as_much_replay_as_its_loading_takes(tmp_path
         assert 2 <= newest_checkpoint(tmp_path) - before <= 5
 
 
-@pytest.mark.patches
 def test_an_index_counts_with_the_time_of_its_expression(tmp_path, monkeypatch):
     clock = iter(range(10**6))
     monkeypatch.setattr(replay_cost, "thread_time", lambda: next(clock))
@@ -99,7 +95,6 @@ def test_an_index_counts_with_the_time_of_its_expression(tmp_path, monkeypatch):
         assert newest_checkpoint(tmp_path) == before + 1
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize("database", [standalone, cluster])
 def test_a_slow_recovery_logs_its_progress_and_a_quick_one_nothing(tmp_path, monkeypatch, caplog, database):
     def reopen():

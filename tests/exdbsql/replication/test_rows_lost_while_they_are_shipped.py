@@ -83,7 +83,6 @@ def not_missed() -> Iterator[None]:
         yield
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize("kind", ["scatter", "gather"])
 @pytest.mark.parametrize("is_broken", [False, True])
 def test_what_is_shipped_to_a_node_that_loses_rows_is_not_taken_for_everything(kind: str, is_broken: bool) -> None:

@@ -194,7 +194,6 @@ def test_leases_come_and_go_with_the_readers_and_reads_leave_no_entry(tmp_path):
         assert leader.log.last_index == last_index
 
 
-@pytest.mark.patches
 def test_without_a_quorum_only_the_first_read_waits(tmp_path, monkeypatch):
     monkeypatch.setattr(current_reads, "NO_QUORUM_MS", 100)
     with served(tmp_path) as made, connect(made) as con, connect(made, "linearizable") as strict:
