@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen import constants, deep, routine_calls
-from exdbsql.engine.query.codegen.fusion import fused
+from exdbsql.engine.query.codegen.fusion import fused, fused_equality
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.functions import missing_years
 from exdbsql.engine.query.ir.expressions import (
@@ -346,7 +346,8 @@ class ExpressionCompiler:
     def _true(self, expr: Expr) -> str:
         match expr:
             case Compare():
-                return self._compare_true(expr, expr.op)
+                call = fused_equality(expr)
+                return self._compare_true(expr, expr.op) if call is None else self.call(call)
             case Logical():
                 return "(" + f" {expr.op} ".join(self.true(a) for a in expr.args) + ")"
             case Not():

@@ -3,10 +3,11 @@
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Call
+from exdbsql.engine.query.ir.expressions import Call, Compare
 from exdbsql.engine.query.runtime.arithmetic import round_float
 from exdbsql.schema.base.overrides import active_overrides
 from exdbsql.schema.values.interval_arithmetic import add_multiple
+from exdbsql.schema.values.jsonb import MISSING, Jsonb
 
 _NAMES: Final = (("round_float", round_float), ("add_multiple", add_multiple))
 _FUSED: Final = {
@@ -36,3 +37,20 @@ def fused(call: Call) -> Call:
         return call
     args = (*call.args[:at], *inner.args, *call.args[at + 1 :])
     return replace(call, template=templates[inner.template], args=args, names=_NAMES)
+
+
+def fused_equality(test: Compare) -> Call | None:
+    """One call for ``document -> key = value``, as ORMs filter documents, or None for another comparison."""
+    match test:
+        case Compare(op="==", left=Call(template="jsonb_get({0}, {1})", args=(document, key)), right=value):
+            if key.known_type.is_text and not active_overrides():
+                args, names = (document, key, value), (("member_equals", _member_equals),)
+                return Call(test.type, True, "=", "member_equals({0}, {1}, {2})", args, names=names)
+    return None
+
+
+def _member_equals(document: Jsonb, key: str, value: Jsonb) -> bool | None:
+    node = document.member(key)
+    if type(node) is str:
+        return bool(node == value.root)
+    return None if node is MISSING else Jsonb.of_root(node) == value

@@ -8,16 +8,17 @@ is evaluated inside the loops.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
+from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS
 from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists
 from exdbsql.engine.query.codegen.nearest import threshold_clauses
 from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
 from exdbsql.engine.query.codegen.sets import SetCompiler
 from exdbsql.engine.query.codegen.windows import WindowCompiler
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Expr, InList, ParamList
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     CteScan,
@@ -36,12 +37,15 @@ from exdbsql.engine.query.ir.plan import (
     provided_rels,
     relation_widths,
     used_rels,
+    walk,
 )
 from exdbsql.engine.query.runtime.pipelines import Spool
 from exdbsql.schema.base.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
+
+_PLAIN: Final = (*HARMLESS, InList, ParamList)
 
 
 class StreamCompiler:
@@ -104,8 +108,10 @@ class StreamCompiler:
         return name
 
     def conditions(self, conditions: Sequence[Expr], frame: Frame) -> list[str]:
-        """``if`` clauses."""
+        """``if`` clauses. Those that call nothing come first, because they are cheap and cannot fail."""
         compiler = self.expressions(frame)
+        if len(conditions) > 1:
+            conditions = sorted(conditions, key=lambda c: not all(isinstance(part, _PLAIN) for part in walk(c)))
         return [f"if {compiler.true(c)}" for c in conditions]
 
     def joined(self, clauses: list[str]) -> str:

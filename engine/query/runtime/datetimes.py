@@ -166,8 +166,14 @@ def date_trunc(unit: str, value: datetime.datetime) -> datetime.datetime:
     if type(value) is not _Moment and isinstance(value, Infinite):
         return value
     if value.tzinfo is None or (zone := date_style.current.get().zone) is None:
-        return _TRUNCATIONS[unit](value)
+        return _TRUNCATIONS[unit](value) if unit in _TIME_FIELDS else _first_day(unit, value.toordinal(), value.tzinfo)
     return truncated_in_zone(unit, value, zone)
+
+
+@lru_cache(8192)
+def _first_day(unit: str, day: int, zone: datetime.tzinfo | None) -> datetime.datetime:
+    """The start of the period of a day. The rows of a group share the object, and so its hash."""
+    return _TRUNCATIONS[unit](_Moment.fromordinal(day).replace(tzinfo=zone))
 
 
 def truncated_in_zone(unit: str, value: datetime.datetime, zone: datetime.tzinfo) -> datetime.datetime:
