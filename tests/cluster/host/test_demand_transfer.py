@@ -4,12 +4,13 @@ from collections import Counter
 from itertools import count
 
 import pytest
-from host_clusters import cluster
 
 from exdbsql.cluster.host.demand_transfer import REST_S, WINDOW_S, Demand
 from exdbsql.cluster.locks.table import BUSY, GRANTED, LockRequest
 from exdbsql.schema.base.lock_modes import UPDATED
 from waiting import DEADLINE_S, eventually
+
+from ..host_clusters import cluster
 
 
 @pytest.mark.parametrize(("requests", "node"), [({1: 900, 0: 100}, 1), ({1: 899, 2: 101}, None), ({1: 999}, None)])
