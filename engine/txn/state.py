@@ -39,6 +39,10 @@ from exdbsql.schema.model.dictionary import Dictionary
 
 _SNAPSHOT_LEVELS: Final = (REPEATABLE_READ, READ_COMMITTED)
 
+_FEW_CHAINS: Final = 64
+_PRUNE_EVERY: Final = 16
+"""While snapshots are open and no table has old versions of more than `_FEW_CHAINS` rows, few commits prune."""
+
 
 class EngineState:
     """The tables, snapshots and commit lock of a database. `Database` implements the abstract methods.
@@ -230,8 +234,10 @@ class EngineState:
                 store.chains = {}
             if self.is_debug:
                 store.check()
-        if self.unpruned:
-            self.prune_locked()
+        for store in self.unpruned:
+            if not holders or len(store.chains) > _FEW_CHAINS or not version % _PRUNE_EVERY:
+                self.prune_locked()
+                break
 
     def check_memory(self, overlays: Iterable[Overlay], bound: int) -> None:
         """Raise OperationalError 53200 if these writes, at most `bound` bytes, would pass the limit."""

@@ -38,7 +38,7 @@ from exdbsql.session.read_committed import Call, follow, follow_in_routine, kept
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.streams import RowStream, Streams
 from exdbsql.session.transaction_block import TransactionBlock
-from exdbsql.session.utilities import Utilities
+from exdbsql.session.utilities import Utilities, match_savepoint
 
 
 class Pipeline:
@@ -85,6 +85,8 @@ class Pipeline:
         if planned is None or planned.dictionary is not plans.catalog.dictionary:
             if sql in self._controls and not parameters:
                 return self._controls[sql](sql)
+            if type(sql) is str and (found := match_savepoint(sql)) and not parameters:
+                return self._utilities.run_savepoint(found)
             planned = plans.of_known_shape(sql)
             if planned is None or running.thread:
                 return self._run_general(sql, None, parameters)

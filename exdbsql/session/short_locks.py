@@ -13,7 +13,14 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.lock_needs import LockNeeds, Need, Needs, are_unchanged, grouped
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSION, RELATIONS
+from exdbsql.schema.base.lock_modes import (
+    ACCESS_EXCLUSIVE_LOCK,
+    EXCLUSION,
+    FOR_UPDATE,
+    NO_KEY_UPDATE,
+    RELATIONS,
+    UPDATED,
+)
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.lock_batch import LockBatch
 from exdbsql.session.lock_manager import KEYED_SPACES, LockManager
@@ -56,10 +63,8 @@ class ShortLocks(LockOwner):
             self.batch.needs.add_short(needs)
             return True
         else:
-            wanted = self._wanted(grouped(needs))
-            may_repeat = (
-                self.commits_next and not transaction.given_values.statement
-            )  # or it would skip sequence values
+            wanted = self._wanted(grouped(self._not_selected(needs) if position else needs))
+            may_repeat = self.commits_next and not transaction.given_values.statement  # else it would skip drawn values
             if may_repeat and are_unchanged(transaction, needs, children) and self.postpone(wanted):
                 return True
             self.begin_statement()
@@ -70,6 +75,23 @@ class ShortLocks(LockOwner):
         if self._repeated is None:
             self._attempt_from, self.outdated = position, None if self.in_routine else needs
         return False
+
+    def _not_selected(self, needs: list[Need]) -> list[Need]:
+        """Leave out the updates of rows that a locking clause holds, which saves a request to the leader.
+
+        UPDATED would only make unique checks wait as well. That matters if the update can free a value of an index.
+        """
+        held, tables, rest = self._held, self._engine.tables_by_id, []
+        for need in needs:
+            (space, key), mode = need
+            if mode == UPDATED and (
+                key in held.get((space, FOR_UPDATE), ()) or key in held.get((space, NO_KEY_UPDATE), ())
+            ):
+                store = tables.get(space[1])
+                if store and not (store.exclusions or any(index.is_computed for index in store.unique_indexes)):
+                    continue
+            rest.append(need)
+        return rest
 
     def _wait_for_rest(self, needs: list[Need], position: int) -> None:
         """Go on after `take`, which began at `position`. Only the contended locks go through the lock table."""

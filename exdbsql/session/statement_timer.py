@@ -69,6 +69,11 @@ class StatementTimer:
         may_wait = self._session.consistency.catches_up
         self.untimed_above = CREDIT if self._is_served or may_wait or not self._log_s else 0
 
+    @property
+    def logs_all(self) -> bool:
+        """Whether the log gets every statement, however quick."""
+        return not self._log_s
+
     def note_wait(self) -> None:
         """Time a statement that has begun to wait for a lock."""
         self.started = self.started or perf_counter()

@@ -1,5 +1,6 @@
 """Runs a session's utility statements, and remembers its transaction control statements by text."""
 
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
@@ -43,6 +44,12 @@ _TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, R
 _MOST_CONTROLS: Final = 64
 _LONGEST_CONTROL: Final = 4096
 
+match_savepoint: Final = re.compile(
+    r'(?:(SAVEPOINT)|RELEASE(?: SAVEPOINT)?) (?:"(\w{1,63})"|([a-z_]{1,40}\d\w{0,22}));?', re.ASCII | re.IGNORECASE
+).fullmatch
+"""Reads SAVEPOINT and RELEASE with a name that is no keyword and needs no truncation. Clients generate a new name each
+time, so remembering the text would not save the parser."""
+
 
 class Utilities:
     """The utility statements of one session.
@@ -78,6 +85,12 @@ class Utilities:
             self._block.locks.end()
         return answer
 
+    def run_savepoint(self, found: re.Match[str]) -> Answer:
+        """Run the statement that `match_savepoint` has read."""
+        is_new, quoted, word = found.groups()
+        name = quoted or word.lower()
+        return self._run_savepoint(SetSavepoint(name) if is_new else Release(name), found.string)
+
     def _remember_control(self, sql: str, statement: Control) -> None:
         if len(self.controls) >= _MOST_CONTROLS:
             self.controls.clear()
@@ -99,9 +112,12 @@ class Utilities:
         return timer.finish_utility(sql, started, self._run(sql, statement, None))
 
     def _run_savepoint(self, statement: SetSavepoint | Release, sql: str) -> Answer:
-        block = self._block
-        if block.failed or self._timer.untimed_above or self._engine.allowed_growth is not None:
+        block, timer = self._block, self._timer
+        if block.failed or timer.logs_all or self._engine.allowed_growth is not None:
             return self._run_control(statement, sql)
+        if timer.untimed_above:
+            timer.started = timer.ended = perf_counter()
+            block.started = block.started or timer.started
         try:
             if isinstance(statement, Release):
                 block.release(statement.name)

@@ -5,6 +5,7 @@ optimistic transaction afterwards writes each row selected FOR UPDATE unchanged,
 """
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache, partial
 from itertools import islice
 from typing import Any
 
@@ -18,6 +19,8 @@ from exdbsql.schema.base.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
 from exdbsql.schema.errors import OperationalError
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
+
+_key_reader = lru_cache(256)(partial(value_reader, may_be_nan=True))
 
 
 def lock_rows(transaction: Transaction, rows: Iterable[Row], locks: Sequence[RowLock], stop: int | None) -> list[Row]:
@@ -34,7 +37,7 @@ def lock_rows(transaction: Transaction, rows: Iterable[Row], locks: Sequence[Row
 
 def _locked(transaction: Transaction, locker: RowLocker, rows: list[Row], lock: RowLock) -> list[Row]:
     store = transaction.table(lock.table)
-    keys = list(map(value_reader(lock.key, True), rows))
+    keys = list(map(_key_reader(tuple(lock.key)), rows))
     mode, needs = ROW_STRENGTHS[lock.strength], transaction.needs
     if not lock.option or locker.claim(transaction, store, keys, mode, lock.skips):
         if needs is not None:

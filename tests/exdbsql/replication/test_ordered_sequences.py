@@ -160,6 +160,27 @@ def test_a_short_form_draws_with_its_locks_and_a_failed_one_takes_one_value(cons
     assert run(cons[1], "SELECT id FROM note ORDER BY id") == [1, 2, 3, 4, 6]
 
 
+@pytest.mark.patches
+@pytest.mark.parametrize(("where", "asked"), [("", 0), ("WHERE n = 0", 1)])
+def test_an_update_of_a_selected_row_asks_the_leader_only_if_it_can_free_a_value(cons, requests, where, asked):
+    everywhere(cons, "CREATE TABLE stock (id int PRIMARY KEY, code int, n int)")
+    everywhere(cons, f"CREATE UNIQUE INDEX ON stock (code) {where}")
+    one, two, _ = cons
+    update = "UPDATE stock SET n = n + 1 WHERE id = 1"
+    run(one, "INSERT INTO stock VALUES (1, 1, 1)")
+    run(one, update)
+    eventually(lambda: not one.session.coordination.contested, "the DDL's table locks have ended")
+    run(one, "BEGIN")
+    run(one, "SELECT n FROM stock WHERE id = 1 FOR UPDATE")
+    requests.clear()
+    run(one, update)
+    assert len(requests) == asked
+    with pytest.raises(exdbsql.OperationalError, match="could not obtain lock"):
+        run(two, "SELECT n FROM stock FOR SHARE NOWAIT")
+    one.commit()
+    assert run(two, "SELECT n FROM stock") == [3]
+
+
 def test_the_locks_that_came_with_a_value_are_held(cons):
     one, two, _ = cons
     everywhere(cons, "ALTER TABLE item ADD UNIQUE (name)")

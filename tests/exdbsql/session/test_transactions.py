@@ -2,9 +2,11 @@
 
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
+from exdbsql.commands.control import parse_control
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.errors import (
     ConflictError,
@@ -13,6 +15,7 @@ from exdbsql.schema.errors import (
     OperationalError,
     ProgrammingError,
 )
+from exdbsql.session.utilities import Utilities, match_savepoint
 
 Connect = Callable[[], Connection]
 Query = Callable[..., list[tuple[Any, ...]]]
@@ -482,3 +485,20 @@ def test_a_failed_transaction_is_what_is_told_first(con: Connection) -> None:
     failing(con, "CREATE TABLE made (id nix)", ProgrammingError)
     assert failing(con, "INSERT INTO made VALUES (1)").sqlstate == "25P02"
     assert failing(con, "SELEC", ProgrammingError).sqlstate == "42601"
+
+
+@pytest.mark.parametrize(
+    "name", ["s1", "Sa_Savepoint_12", '"s140_X3"', '"savepoint"', '"1"', "a" * 40 + "1" * 23, "int4", "left_1"]
+)
+@pytest.mark.parametrize("command", ["SAVEPOINT {}", "release {};", "Release Savepoint {}"])
+def test_the_quick_reader_of_savepoints_agrees_with_the_parser(command: str, name: str) -> None:
+    sql, utilities = command.format(name), Mock()
+    Utilities.run_savepoint(utilities, match_savepoint(sql))
+    utilities._run_savepoint.assert_called_once_with(parse_control(sql), sql)
+
+
+@pytest.mark.parametrize(
+    "name", ["select", "1a", '""', f'"{"a" * 64}"', "a" * 40 + "1" * 24, "s1 s2", "s1\n;;", "\u017f1"]
+)
+def test_the_quick_reader_of_savepoints_leaves_other_names_to_the_parser(name: str) -> None:
+    assert match_savepoint(f"SAVEPOINT {name}") is None
