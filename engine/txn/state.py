@@ -41,7 +41,7 @@ _SNAPSHOT_LEVELS: Final = (REPEATABLE_READ, READ_COMMITTED)
 
 _FEW_CHAINS: Final = 64
 _PRUNE_EVERY: Final = 16
-"""While snapshots are open and no table has old versions of more than `_FEW_CHAINS` rows, few commits prune."""
+"""While snapshots are open and no table has old versions of more than `_FEW_CHAINS` rows, few versions prune."""
 
 
 class EngineState:
@@ -234,10 +234,8 @@ class EngineState:
                 store.chains = {}
             if self.is_debug:
                 store.check()
-        for store in self.unpruned:
-            if not holders or len(store.chains) > _FEW_CHAINS or not version % _PRUNE_EVERY:
-                self.prune_locked()
-                break
+        if self.unpruned:
+            self._prune_if_worthwhile()
 
     def check_memory(self, overlays: Iterable[Overlay], bound: int) -> None:
         """Raise OperationalError 53200 if these writes, at most `bound` bytes, would pass the limit."""
@@ -299,7 +297,14 @@ class EngineState:
         while self.prune_wanted and not self.commit_lock.locked():
             with self.commit_lock:
                 self.prune_wanted = False
+                self._prune_if_worthwhile()
+
+    def _prune_if_worthwhile(self) -> None:
+        is_due = not self.snapshots.holders or not self.head[0] % _PRUNE_EVERY
+        for store in self.unpruned:
+            if is_due or len(store.chains) > _FEW_CHAINS:
                 self.prune_locked()
+                return
 
     def _prune_if_wanted(self) -> None:
         """After giving back the commit lock: a reader that ended meanwhile left its pruning to us."""

@@ -394,6 +394,8 @@ class SessionLocks(ShortLocks):
             needs = LockNeeds(transaction)
             for store, writes in changes_of(transaction):
                 needs.add_deferred(store, writes)
+            if self._held:
+                self._drop_held_references(needs.keys)
             if needs.keys and not self._take_few(wanted := self._wanted(needs.keys)):
                 self.acquire_all(wanted)
 

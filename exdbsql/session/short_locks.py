@@ -17,8 +17,11 @@ from exdbsql.schema.base.lock_modes import (
     ACCESS_EXCLUSIVE_LOCK,
     EXCLUSION,
     FOR_UPDATE,
+    KEY_SHARE,
     NO_KEY_UPDATE,
     RELATIONS,
+    REPLACED,
+    SHARED,
     UPDATED,
 )
 from exdbsql.schema.model.table import REPLICATED
@@ -92,6 +95,13 @@ class ShortLocks(LockOwner):
                     continue
             rest.append(need)
         return rest
+
+    def _drop_held_references(self, needs: Needs) -> None:
+        """Any other lock on a row protects its keys too, so KEY_SHARE need not be requested."""
+        for (space, mode), keys in needs.items():
+            for other in (SHARED, NO_KEY_UPDATE, FOR_UPDATE, UPDATED, REPLACED) if mode == KEY_SHARE else ():
+                for key in keys.keys() & self._held.get((space, other), set()):
+                    del keys[key]
 
     def _wait_for_rest(self, needs: list[Need], position: int) -> None:
         """Go on after `take`, which began at `position`. Only the contended locks go through the lock table."""

@@ -181,6 +181,21 @@ def test_an_update_of_a_selected_row_asks_the_leader_only_if_it_can_free_a_value
     assert run(two, "SELECT n FROM stock") == [3]
 
 
+@pytest.mark.patches
+@pytest.mark.parametrize(("parent", "asked"), [(1, 1), (2, 0)])
+def test_a_deferred_reference_to_a_locked_row_needs_no_request(cons, requests, parent, asked):
+    everywhere(cons, "CREATE TABLE part (item int REFERENCES item DEFERRABLE INITIALLY DEFERRED)")
+    one = cons[0]
+    run(one, "INSERT INTO item DEFAULT VALUES")
+    eventually(lambda: not one.session.coordination.contested, "the DDL's table locks have ended")
+    run(one, "BEGIN")
+    run(one, "INSERT INTO item DEFAULT VALUES")
+    run(one, "INSERT INTO part VALUES (?)", parent)
+    requests.clear()
+    one.commit()
+    assert len(requests) == asked
+
+
 def test_the_locks_that_came_with_a_value_are_held(cons):
     one, two, _ = cons
     everywhere(cons, "ALTER TABLE item ADD UNIQUE (name)")
