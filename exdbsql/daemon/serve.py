@@ -9,7 +9,6 @@ then transfers leadership and leaves, so the others need not wait for a timeout.
 """
 
 import asyncio
-import gc
 import os
 import signal
 import sys
@@ -34,6 +33,7 @@ from exdbsql.daemon.log_writer import Output
 from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
+from exdbsql.schema.base.collector import short_collections
 from exdbsql.server.service import SqlService
 from exdbsql.session.memory_budget import MemoryBudget, row_limit
 
@@ -76,15 +76,12 @@ def serve(
         Error: the node cannot start or go on: a schema with a mistake, a port in use, an id that is taken, another
             dictionary than the cluster's. The message says which.
     """
-    gc.freeze()  # each full collection would otherwise stop all threads while it visits the imported modules
-    try:
+    with short_collections():
         if say is not None:
             NodeProcess(config, say, greeting).run(until_eof)
             return
         with Output(as_json=config.log.format == "json") as output:
             NodeProcess(config, output.say, greeting).run(until_eof)
-    finally:
-        gc.unfreeze()
 
 
 class NodeProcess:

@@ -15,6 +15,7 @@ from weakref import WeakKeyDictionary, ref
 
 from exdbsql.engine.mvcc.disposal import Disposal, Footprint
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.collector import collect_all
 
 WORTH_BYTES: Final = 4 * 2**20
 """Less is left to the next statement and the collector's own runs."""
@@ -94,5 +95,5 @@ class Reclaimer:
         self._release_plans()
         started = thread_time()
         if gc.isenabled():
-            gc.collect()
+            collect_all()
         self._collect_at = monotonic() + (thread_time() - started) * _PAUSE_PER_WORK

@@ -7,7 +7,6 @@ Python returns freed memory to the system only in part, and uses the rest again.
 rows that it has lost, as far as the process has not shrunk by their size.
 """
 
-import gc
 import logging
 from time import monotonic, thread_time
 from typing import Final
@@ -15,6 +14,7 @@ from typing import Final
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.allocator import release_free_memory
 from exdbsql.schema.base.caches import evict_caches
+from exdbsql.schema.base.collector import collect_all
 from exdbsql.session.process_memory import resident_bytes
 
 log = logging.getLogger("exdbsql.service")
@@ -78,7 +78,7 @@ class MemoryBudget:
             if resident > self._full_bytes:
                 engine.forget_scans()
                 evict_caches()
-                gc.collect()  # a dropped table is part of reference cycles
+                collect_all()  # a dropped table is part of reference cycles
             release_free_memory()
             resident = resident_bytes()
             self._release_at = now + _RELEASE_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK

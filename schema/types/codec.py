@@ -50,7 +50,6 @@ from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 from exdbsql.schema.values.infinity import INFINITE_DATE, INFINITE_TIMESTAMP, INFINITE_TIMESTAMPTZ, Infinite
 from exdbsql.schema.values.interval import Interval
-from exdbsql.schema.values.json_text import write
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.record import Record, Shape
 from exdbsql.schema.values.special_numbers import ordered_float, special
@@ -97,7 +96,6 @@ _int32: Final = struct.Struct(">i")
 _uint64: Final = struct.Struct(">Q")
 _int64: Final = struct.Struct(">q")
 _interval: Final = struct.Struct(">iiq")
-_pack_int64, _unpack_int64 = _int64.pack, _int64.unpack
 
 
 def pack(obj: object) -> bytes:
@@ -187,11 +185,11 @@ def _extend(value: object) -> Any:
     if isinstance(value, Decimal):
         return _new_tuple(_ExtType, (DECIMAL, str(value).encode()))
     if type(value) is datetime and value.tzinfo is UTC:
-        return _new_tuple(_ExtType, (TIMESTAMPTZ, _pack_int64((value - _EPOCH_UTC) // _MICROSECOND)))
+        return _new_tuple(_ExtType, (TIMESTAMPTZ, _int64.pack((value - _EPOCH_UTC) // _MICROSECOND)))
     if type(value) is uuid.UUID:
         return _new_tuple(_ExtType, (UUID, value.int.to_bytes(16)))
     if type(value) is Jsonb:
-        return _new_tuple(_ExtType, (JSONB, write(value.root).encode()))
+        return _new_tuple(_ExtType, (JSONB, str(value).encode()))
     return _extend_other(value)
 
 
@@ -355,12 +353,12 @@ _text_record_packers: Final = Packers(default=_extend_with_text_records, unicode
 
 _RESTORERS: Final = {
     DECIMAL: _restore_decimal,
-    TIMESTAMPTZ: lambda data: _EPOCH_UTC + timedelta(0, 0, *_unpack_int64(data)),
+    TIMESTAMPTZ: lambda data: _EPOCH_UTC + _MICROSECOND * _int64.unpack(data)[0],
     UUID: lambda data: uuid.UUID(bytes=data),
     JSONB: lambda data: Jsonb.parse(data.decode()),
     DATE: lambda data: date.fromordinal(_uint32.unpack(data)[0]),
     TIME: _restore_time,
-    TIMESTAMP: lambda data: _EPOCH + timedelta(0, 0, *_unpack_int64(data)),
+    TIMESTAMP: lambda data: _EPOCH + _MICROSECOND * _int64.unpack(data)[0],
     BIG_INTEGER: _restore_big_integer,
     INTERVAL: lambda data: Interval(*_interval.unpack(data)),
     ARRAY: _restore_array,

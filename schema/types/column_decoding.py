@@ -12,7 +12,7 @@ from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from functools import partial
 from itertools import repeat
-from operator import attrgetter
+from operator import add, attrgetter, mul
 from types import NoneType
 from typing import Any, Final
 from uuid import UUID, SafeUUID
@@ -86,7 +86,7 @@ def _decimals(column: list[bytes]) -> list[Decimal] | None:
 
 def _timestamps(epoch: datetime, column: list[bytes]) -> list[datetime]:
     microseconds = struct.unpack(f">{len(column)}q", b"".join(column))
-    return list(map(epoch.__add__, map(timedelta, repeat(0), repeat(0), microseconds)))
+    return list(map(add, repeat(epoch), map(mul, repeat(timedelta.resolution), microseconds)))
 
 
 def _dates(column: list[bytes]) -> list[date]:
@@ -106,7 +106,7 @@ def _documents(column: list[bytes]) -> list[Jsonb] | None:
     if max(map(len, column)) >= _LONGEST_DOCUMENT:
         return None
     roots = _DOCUMENTS.decode(f"[{b','.join(column).decode()}]")
-    return list(map(Jsonb.of_root, roots)) if len(roots) == len(column) else None
+    return Jsonb.of_roots(roots) if len(roots) == len(column) else None
 
 
 _CONVERTERS: Final[dict[int, Callable[[list[bytes]], Sequence[Any] | None]]] = {

@@ -9,11 +9,10 @@ concurrent reader sees no difference.
 """
 
 import gc
-from collections import defaultdict, deque
+from collections import defaultdict
 from collections.abc import Iterable
 from decimal import Decimal
 from itertools import repeat
-from operator import attrgetter
 from typing import Any, Final
 
 from exdbsql.schema.base.gc_untracking import untrack, untrack_each
@@ -29,7 +28,6 @@ _MOST_LAYOUTS: Final = 512
 _MOST_PARTS: Final = 16_384
 _DEEPEST: Final = 8
 _FEW: Final = 4
-_root_of: Final = attrgetter("_root")
 
 
 def exact_key(node: Any) -> str | None:
@@ -66,18 +64,25 @@ class DocumentSharing:
 
     def compact_objects(self, documents: Iterable[Any]) -> None:
         """Like `compact`, key by key. It takes only objects that have a layout and are not stored yet."""
-        groups: defaultdict[tuple[str, ...], list[Jsonb]] = defaultdict(list)
+        groups: defaultdict[tuple[str, ...], list[Any]] = defaultdict(list)
         for document in documents:
             if type(document) is Jsonb and document._layout is None and type(root := document._root) is dict:
-                groups[tuple(root)].append(document)
+                groups[tuple(root)] += document, root
         for keys, group in groups.items():
-            if len(group) >= _FEW and (layout := self._layouts.get(keys)):
+            if len(group) >= 2 * _FEW and (layout := self._layouts.get(keys)):
                 self._limit_parts()
-                roots = list(map(_root_of, group))
-                if tuple not in map(type, roots):  # another thread may have stored one
-                    members = list(zip(*map(self._column, zip(*map(dict.values, roots), strict=True)), strict=True))
-                    untrack_each(group + members if gc.is_tracked(roots[0]) else group)  # with nested values
-                    deque(map(Jsonb.store_as, group, repeat(layout), members), 0)
+                self._store_all(group[::2], group[1::2], layout)
+
+    def _store_all(self, documents: list[Jsonb], roots: list[dict[str, Any]], layout: Layout) -> None:
+        columns = zip(*map(dict.values, roots), strict=True)
+        all_members = list(zip(*map(self._column, columns), strict=True))
+        for document, members in zip(documents, all_members, strict=True):
+            if document._layout is None:  # as `Jsonb.store_as`
+                document._layout = layout
+                document._root = members
+        if gc.is_tracked(roots[0]):  # with nested values; the collector untracks other tuples itself
+            untrack_each(all_members)
+        untrack_each(documents)
 
     def _column(self, nodes: tuple[Any, ...]) -> Iterable[Any]:
         kinds = set(map(type, nodes))

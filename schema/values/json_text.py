@@ -6,7 +6,7 @@ or None.
 """
 
 import json
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from decimal import Decimal
 from typing import Any, Final, NoReturn
 
@@ -54,6 +54,28 @@ def write(node: Any) -> str:
         return _ENCODER.encode(node)
     except (TypeError, ValueError):  # a Decimal, or an int of very many digits
         return checked_join("", _pieces(node))
+
+
+_SCALAR_WRITERS: Final[dict[type, Callable[[Any], str]]] = {
+    str: _quoted,
+    int: repr,
+    Decimal: format_numeric,
+    **dict.fromkeys((bool, type(None)), {True: "true", False: "false", None: "null"}.__getitem__),
+}
+_SCALARS: Final = frozenset(_SCALAR_WRITERS)
+_FEW_MEMBERS: Final = 12
+
+
+def write_members(keys: Collection[str], nodes: Collection[Any]) -> str:
+    """Like `write`, for the keys and members of an object. Setting up the encoder takes longer than a few scalars."""
+    if len(nodes) <= _FEW_MEMBERS and _SCALARS.issuperset(map(type, nodes)):
+        try:
+            parts = [f"{_quoted(key)}: {_SCALAR_WRITERS[type(node)](node)}" for key, node in zip(keys, nodes)]  # noqa: B905
+        except ValueError:  # an int of very many digits
+            pass
+        else:
+            return f"{{{', '.join(parts)}}}"
+    return write(dict(zip(keys, nodes)))  # noqa: B905  the argument is slow
 
 
 def _pieces(node: Any) -> Iterator[str]:

@@ -14,6 +14,7 @@ by length and then by bytes. U+0000 and lone surrogates are rejected. `MAX_DEPTH
 from collections.abc import Collection, Iterator, Mapping
 from decimal import Decimal
 from functools import total_ordering
+from itertools import repeat
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
@@ -29,6 +30,7 @@ from exdbsql.schema.values.json_text import (
     require_levels,
     too_deep,
     write,
+    write_members,
 )
 from exdbsql.schema.values.numbers import format_double, integer_to_numeric
 
@@ -72,6 +74,15 @@ class Jsonb:
         made._root = root
         made._layout = None
         return made
+
+    @classmethod
+    def of_roots(cls, roots: Collection[Any]) -> list["Jsonb"]:
+        """Like `of_root`, for many."""
+        documents: list[Any] = list(map(object.__new__, repeat(cls, len(roots))))
+        for made, root in zip(documents, roots, strict=True):
+            made._root = root
+            made._layout = None
+        return documents
 
     def store_as(self, layout: Layout, root: Any) -> None:
         """Replace the representation by an identical root with `NO_LAYOUT`, or by the members for a layout."""
@@ -173,7 +184,8 @@ class Jsonb:
 
     def __str__(self) -> str:
         """PostgreSQL's text output, e.g. ``{"a": [1, null]}``."""
-        return write(self.root)
+        root = self._root
+        return write_members(self._layout, root) if type(root) is tuple else write(root)
 
     def __repr__(self) -> str:
         return f"Jsonb.parse({str(self)!r})"
