@@ -14,6 +14,10 @@ MAX_LENGTH: Final = 8192
 _CONSTANTS: Final = (TokenKind.STRING, TokenKind.NUMBER, TokenKind.UNFINISHED)
 _BEFORE_OPERAND: Final = ("select", "where", "and", "or", "between", "when", "then", "else")
 _AFTER_BY: Final = ("limit", "offset", "fetch", "having", "select", "rows", "range", "groups")
+_EXAMINED: Final = frozenset((*_AFTER_BY, "by", "true", "false", *"()[]"))
+"""The words and symbols that `normalize` does more with than to copy them."""
+_QUOTED_NAME: Final = TokenKind.QUOTED_NAME
+_WORDS_AND_SYMBOLS: Final = (TokenKind.SYMBOL, TokenKind.WORD)
 
 
 class ParameterValues(str):
@@ -44,15 +48,18 @@ def normalize(sql: str) -> tuple[int, str]:
     tokens = list(scan(text))
     while tokens and tokens[-1].is_symbol(";"):
         text = text[: tokens.pop().start].rstrip()
-    if any(token.is_word("password") for token in tokens):
+    if "password" in text.lower() and any(token.is_word("password") for token in tokens):
         text, tokens = _without_password_clause(text, tokens)
     numbered = (one.value[1:10] for one in tokens if one.kind is TokenKind.PARAMETER and one.value[0] == "$")
-    number = max(map(int, numbered), default=0)
+    number = max(map(int, numbered), default=0) if "$" in text else 0
     parts: list[str] = []
     shape: list[str] = []
     end = depth = 0
     by_depth = None
     for at, token in enumerate(tokens):
+        if token.kind is _QUOTED_NAME or (token.kind in _WORDS_AND_SYMBOLS and token.value not in _EXAMINED):
+            shape.append(token.value)
+            continue
         if token.kind in _CONSTANTS or (token.is_word("true", "false") and not tokens[at - 1].is_word("is", "not")):
             if by_depth == depth and token.kind is TokenKind.NUMBER and tokens[at - 1].value in ("by", ","):
                 shape.append(token.value)  # a column's position

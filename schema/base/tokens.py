@@ -65,7 +65,9 @@ _LETTER = r"(?:[A-Za-z_]|[^\x00-\x7f\s])"
 _NAME_TAIL = r"(?:[A-Za-z0-9_$]++|[^\x00-\x7f\s])*+"
 _LEXICON = re.compile(
     rf"""(?: \s++ | --[^\r\n]*+ )*+ (?:
-      (?P<word> (?![eEbBxXnN]'|[uU]&['"]) {_LETTER}{_NAME_TAIL} )
+      (?P<punctuation> [,()] | \.(?![0-9.]) )
+    | (?P<name> "[\ !\#-~]{{1,63}}+"(?!") )
+    | (?P<word> (?![eEbBxXnN]'|[uU]&['"]) {_LETTER}{_NAME_TAIL} )
     | (?P<number> 0[xXoObB]\w+ | (?:[0-9][0-9_]*(?:\.(?!\.)[0-9_]*)?|\.[0-9][0-9_]*)(?:[eE][+-]?[0-9]+)? )
     | (?P<string> [eE]'(?:[^'\\]++|\\.|'')*+' | (?:[bBxXnN]|[uU]&)?'(?:[^']++|'')*+' )
     | (?P<quoted> (?:[uU]&)?"(?:[^"]++|"")*+" )
@@ -85,7 +87,7 @@ _NEXT_PART = re.compile(STRING_CONTINUATION + r"('(?:[^']|'')*+')")
 _NEXT_ESCAPED_PART = re.compile(STRING_CONTINUATION + r"('(?:[^'\\]|\\.|'')*+')", re.DOTALL)
 _COMMENT_EDGE = re.compile(r"/\*|\*/")
 _ESCAPE = re.compile(r"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|(.))", re.DOTALL)
-_WORD, _QUOTED_NAME = TokenKind.WORD, TokenKind.QUOTED_NAME
+_WORD, _QUOTED_NAME, _SYMBOL = TokenKind.WORD, TokenKind.QUOTED_NAME, TokenKind.SYMBOL
 _PLAIN_KINDS = {"symbol": TokenKind.SYMBOL, "number": TokenKind.NUMBER, "parameter": TokenKind.PARAMETER}
 _new = tuple.__new__
 _CONTROL = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
@@ -102,12 +104,14 @@ def scan(text: str, start: int = 0) -> Iterator[Token]:
         assert kind is not None
         start, position = found.span(kind)
         raw = found[kind]
-        if kind == "word":
+        if kind == "punctuation":
+            yield _new(Token, (_SYMBOL, raw, start, position))
+        elif kind == "name":  # quoted, and too short to be truncated
+            yield _new(Token, (_QUOTED_NAME, raw[1:-1], start, position))
+        elif kind == "word":
             yield _new(Token, (_WORD, name_of_token(fold(raw)), start, position))
         elif kind in _PLAIN_KINDS:
             yield _new(Token, (_PLAIN_KINDS[kind], raw, start, position))
-        elif kind == "quoted" and raw[0] == '"':
-            yield _new(Token, (_QUOTED_NAME, name_of_token(raw[1:-1].replace('""', '"')), start, position))
         elif kind == "comment":
             end = _comment_end(text, start)
             if end is None:

@@ -12,7 +12,7 @@ from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.date_style import current
-from exdbsql.schema.values.time_zones import find_zone, iana_names, localized
+from exdbsql.schema.values.time_zones import find_zone, iana_name, localized
 
 T = TypeVar("T")
 
@@ -33,7 +33,7 @@ def parse_zone(value: str) -> tuple[str, tzinfo | None]:
     """
     if name := _UTC_NAMES.get(value.lower()):
         return name, None
-    if name := iana_names().get(value.lower()):
+    if name := iana_name(value):
         return name, ZoneInfo(name)
     name = value.upper()
     if _HOURS.fullmatch(value):  # A number counts hours east, and a POSIX offset counts hours west.

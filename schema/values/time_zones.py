@@ -5,7 +5,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import cache
 from typing import Final
-from zoneinfo import ZoneInfo, available_timezones
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
@@ -93,6 +93,7 @@ _PLACES: Final = {
 """Abbreviations whose offset has changed over the years. They follow the clocks of a place."""
 _OFFSET_OF: Final = {name: hours for hours, names in _HOURS_EAST.items() for name in names.split()}
 _PLACE_OF: Final = {name: place for place, names in _PLACES.items() for name in names.split()}
+_USUAL_NAME: Final = re.compile(r"(?!Posix/|Right/)[A-Z][a-z]+(?:[/_][A-Z][a-z]+)+")
 _POSIX: Final = re.compile(r"(?:[a-z]*|<[^>]*>)([+-]?)(\d\d?)(?::([0-5]?\d)(?::([0-5]?\d))?)?", re.ASCII)
 _OFFSET: Final = re.compile(r"([+-])\s*(\d{1,9})(?::(\d{0,9})(?::(\d{0,9}))?)?", re.ASCII)
 _LARGEST_OFFSET_HOURS: Final = 15
@@ -130,17 +131,25 @@ def iana_names() -> dict[str, str]:
     return {name.lower(): name for name in available_timezones() - {"localtime"}}
 
 
+def iana_name(name: str) -> str | None:
+    """The spelling of a name in the time zone database. The usual one is found without reading all of its files."""
+    if _USUAL_NAME.fullmatch(name):
+        with suppress(ZoneInfoNotFoundError, OSError, ValueError):
+            return ZoneInfo(name).key
+    return iana_names().get(name.lower())
+
+
 @overridable
 @text_cache(256)
 def find_zone(name: str) -> tzinfo | None:
     """The zone of an abbreviation, an IANA name or a POSIX offset (``UTC+3``, where west is positive); else None."""
-    name = name.lower()
+    spelled, name = name, name.lower()
     if name in _OFFSET_OF:
         return timezone(timedelta(hours=_OFFSET_OF[name]))
     if posix := _POSIX.fullmatch(name):
         west = timedelta(hours=int(posix[2]), minutes=int(posix[3] or 0), seconds=int(posix[4] or 0))
         return None if west.days else timezone(west if posix[1] == "-" else -west)
-    key = _PLACE_OF.get(name) or iana_names().get(name)
+    key = _PLACE_OF.get(name) or iana_name(spelled)
     if key is None:
         return None
     return StandardTime(key) if name == "msk" else ZoneInfo(key)
