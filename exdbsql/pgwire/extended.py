@@ -104,14 +104,12 @@ class ExtendedProtocol:
         except (Error, struct.error):
             frontend.bind_layout(rest)  # a malformed message takes precedence
             raise
-        portal = Portal(statement, values, statement.result_formats)
+        portal = Portal(statement, values, statement.result_formats, len(body) <= FEW_BYTES)
         if plan is not None:
             if statement.needs_planning(session):
                 self._executor.offload_statement(partial(statement.plan_again, session))
             if len(portal.formats) > 2 and plan.gives_rows:
                 _ = output.row_formats[plan.shape, portal.formats].description  # checks the number of formats
-        if len(body) > FEW_BYTES:
-            portal.is_small = False
         if name:
             if statement.word not in ENDS_TRANSACTION:
                 session.check_held(len(body))

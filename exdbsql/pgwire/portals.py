@@ -48,14 +48,17 @@ class Portal:
         cursor: the entry of a named portal, which keeps its position between two Executes.
     """
 
-    is_small = True
-    answer: Answer | None = None
-    rows: ResultRows | None = None
-    position = first = limit = 0
-    cursor: OpenCursor | None = None
+    __slots__ = ("answer", "cursor", "first", "formats", "is_small", "limit", "position", "rows", "statement", "values")
 
-    def __init__(self, statement: Statement, values: tuple[Any, ...] = (), formats: bytes = b"") -> None:
+    def __init__(
+        self, statement: Statement, values: tuple[Any, ...] = (), formats: bytes = b"", is_small: bool = True
+    ) -> None:
         self.statement, self.values, self.formats = statement, values, formats
+        self.is_small = is_small
+        self.position = self.first = self.limit = 0
+        self.answer: Answer | None = None
+        self.rows: ResultRows | None = None
+        self.cursor: OpenCursor | None = None
 
 
 @dataclass(slots=True, eq=False)

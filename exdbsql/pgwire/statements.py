@@ -69,12 +69,13 @@ class Statement:
         is_simple: whether it belongs to a Query, whose answer includes the RowDescription.
     """
 
-    plan: PlanOutline | None = None
-    is_simple = True
-    _shifts: Sequence[tuple[int, int]] = ()
+    __slots__ = ("_shifts", "is_simple", "offset", "plan", "text", "word")
 
     def __init__(self, text: str, offset: int, word: str) -> None:
         self.text, self.offset, self.word = text, offset, word
+        self.is_simple = True
+        self.plan: PlanOutline | None = None
+        self._shifts: Sequence[tuple[int, int]] = ()
 
     def locate(self, error: Error) -> None:
         """Make the position of an error refer to the client's text."""
@@ -131,7 +132,7 @@ class ParsedStatement(Statement):
                 "cannot insert multiple commands into a prepared statement", sqlstate=states.SYNTAX_ERROR
             )
         super().__init__(parts[0].text, parts[0].offset, parts[0].word)
-        self.plan, self.is_simple = None, False
+        self.is_simple = False
         self.source = sql
         declared = {n: _declared_type(oid, session) for n, oid in enumerate(oids) if oid not in (*_UNSPECIFIED, _VOID)}
         if unused := {n for n, oid in enumerate(oids) if oid == _VOID}:
