@@ -90,10 +90,10 @@ class Executor:
                 self.keeps_settings = True
                 return finish(run(sql, parameters, planned), argument)
             if self._forecast.may_restart(planned):
-                self.keeps_settings = True
-                if (answer := self._budget.run_in_loop(run, sql, parameters, planned)) is not None:
+                self.keeps_settings, rows = True, self._forecast.table_rows(planned)
+                if (answer := self._budget.run_in_loop(run, rows, sql, parameters, planned)) is not None:
                     return finish(answer, argument)
-                run = partial(self._budget.run_in_pool, run)
+                run = partial(self._budget.run_in_pool, run, rows)
         may_wait = planned is None and first_word(sql) in WAITS_FOR_NODES
         return self.offload_statement(
             partial(_run_and_finish, run, (sql, parameters, planned), finish, argument), may_wait=may_wait

@@ -4,6 +4,7 @@
 2. A watcher thread asks a query that has run for `QUICK_S` to stop. Its next yield point
    (:mod:`exdbsql.schema.base.preemption`) raises `Overrun`, and the query starts again in the pool.
 3. A plan that has been slow needs up to `PROBATION_RUNS` quick runs in the pool before it returns to the loop.
+4. A plan is measured in the pool again when its tables have doubled in size.
 
 A scan with a simple filter has no yield point for the rows that it rejects. It can delay the loop once, by one pass.
 """
@@ -22,6 +23,7 @@ from exdbsql.session.forecast import Overrun
 
 QUICK_S: Final = 0.002
 PROBATION_RUNS: Final = 100
+_FEW_ROWS: Final = 1000
 KEPT_PLANS: Final = 4096
 _IDLE_LOOKS: Final = 20
 """The watcher ends when it has seen no new query so many times in a row."""
@@ -39,15 +41,18 @@ class LoopBudget:
     def __init__(self, start_thread: Callable[[Callable[[], None]], None]) -> None:
         self._start_thread = start_thread
         self._probation: dict[int, int] = {}
+        self._most_rows: dict[int, int] = {}
         self._running: dict[greenlet, float] = {}
         self._last_start = 0.0
         self._thread = 0
         """The loop's thread while the watcher runs, or else 0."""
 
-    def run_in_loop(self, run: Run, sql: str, parameters: Parameters, planned: PlannedStatement) -> Answer | None:
-        """Run a query that has no effects. Return None if it has to run in the pool."""
+    def run_in_loop(
+        self, run: Run, rows: int, sql: str, parameters: Parameters, planned: PlannedStatement
+    ) -> Answer | None:
+        """Run a query that has no effects, on tables with so many `rows`. Return None if it has to run in the pool."""
         plan = id(planned.statement)
-        if self._probation.get(plan, 1):
+        if self._probation.get(plan, 1) or rows > self._most_rows.get(plan, 0):
             return None
         fiber = getcurrent()
         used_s = thread_time()
@@ -64,11 +69,12 @@ class LoopBudget:
             if perf_counter() - start > QUICK_S and (used_s := thread_time() - used_s) > QUICK_S:
                 self._probation[plan] = _runs_after(used_s)  # the time includes other fibers if the query has waited
 
-    def run_in_pool(self, run: Run, sql: str, parameters: Parameters, planned: PlannedStatement) -> Answer:
+    def run_in_pool(self, run: Run, rows: int, sql: str, parameters: Parameters, planned: PlannedStatement) -> Answer:
         """Run such a query in this pool thread, and record its CPU time."""
         probation, plan, start = self._probation, id(planned.statement), thread_time()
         if len(probation) > KEPT_PLANS:
             probation.clear()
+            self._most_rows.clear()
         needed = probation.get(plan)
         try:
             return run(sql, parameters, planned)
@@ -78,6 +84,7 @@ class LoopBudget:
                 probation[plan] = int(used_s >= QUICK_S)
             else:
                 probation[plan] = max(needed - 1, _runs_after(used_s))
+            self._most_rows[plan] = 2 * rows + _FEW_ROWS
 
     def _watch(self) -> None:
         thread, seen, idle_looks = self._thread, 0.0, 0

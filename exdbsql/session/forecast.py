@@ -57,6 +57,16 @@ class Forecast:
         """Whether a plan is a query that never blocks, and that `Overrun` may interrupt."""
         return not planned.writes and planned.statement.is_restartable.get() is True
 
+    def table_rows(self, planned: PlannedStatement) -> int:
+        """About how many rows the tables of a plan have, with the changes of the open transaction."""
+        tables, transaction, rows = self._plans.catalog.tables, self._block.transaction, 0
+        for name in planned.tables:
+            if (store := tables.get(name)) is not None:
+                rows += len(store.rows)
+                if transaction is not None and store in transaction.by_table:
+                    rows += len(transaction.by_table[store].writes)
+        return rows
+
     def _write_blocks(self, planned: PlannedStatement) -> bool:
         """Whether a write waits for early data or sequence values, or flushes the disk in this thread."""
         if self._database.replication is not None:

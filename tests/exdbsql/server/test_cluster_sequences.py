@@ -3,20 +3,18 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import exdbsql
-from exdbsql.common.address import Address
 from exdbsql.engine.txn.sequences import BLOCK, SequenceValues
-from exdbsql.server.service import SqlService
 
 from ..real_nodes import nodes
-from .test_executors import runner
+from .test_executors import runner, serving
 
 INSERT = "INSERT INTO counted (n) VALUES (1) RETURNING id"
 
 
 def test_only_an_insert_that_needs_a_block_leaves_the_loop(tmp_path, monkeypatch):
-    with nodes(tmp_path) as made, made.connect(0) as con:
-        con.autocommit = True
-        run = runner(con.session)
+    with nodes(tmp_path) as made, serving(made.databases[0]) as service:
+        run = runner(service)
+        run.session.autocommit = True
         run("CREATE TABLE counted (id serial PRIMARY KEY, n integer)")
         run("BEGIN")
         assert [run(INSERT) for _ in range(BLOCK + 2)] == ["pool", *["loop"] * (BLOCK - 1), "pool", "loop"]
@@ -28,18 +26,13 @@ def test_only_an_insert_that_needs_a_block_leaves_the_loop(tmp_path, monkeypatch
 
         # Other sessions may take the values between the check and the statement.
         monkeypatch.setattr(SequenceValues, "has_values", lambda *_: True)
-        service = SqlService(made.databases[0], Address("127.0.0.1", 0))
-        service.start()
-        try:
-            with ThreadPoolExecutor(4) as pool:
-                assert len({key for keys in pool.map(insert, range(4)) for key in keys}) == 240
-        finally:
-            service.stop()
+        with ThreadPoolExecutor(4) as pool:
+            assert len({key for keys in pool.map(insert, range(4)) for key in keys}) == 240
 
 
 def test_an_ordered_insert_stays_in_the_loop(tmp_path):
-    with nodes(tmp_path) as made, made.connect(0) as con:
-        run = runner(con.session)
+    with nodes(tmp_path) as made, serving(made.databases[0]) as service:
+        run = runner(service)
         run("CREATE TABLE counted (id serial PRIMARY KEY, n integer)")
         run("SET sequence_allocation = ordered")
         run(INSERT)

@@ -4,6 +4,7 @@ import asyncio
 import itertools
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from unittest.mock import Mock
 
 import pytest
@@ -21,6 +22,16 @@ from exdbsql.server.service import SqlService
 from waiting import eventually
 
 RANGE = "SELECT name FROM t WHERE id > 5 ORDER BY name LIMIT 3"
+
+
+@contextmanager
+def serving(database):
+    service = SqlService(database, Address("127.0.0.1", 0))
+    service.start()
+    try:
+        yield service
+    finally:
+        service.stop()
 
 
 def runner(service):
@@ -51,8 +62,8 @@ def run(service, monkeypatch):
         (RANGE, "loop"),
         ("SELECT sum(price) FROM t WHERE id IN (1, 2)", "loop"),
         ("SELECT * FROM t WHERE id = 1 LIMIT 1", "loop"),
-        ("SELECT * FROM t", "pool"),
-        ("SELECT * FROM t a, t b WHERE a.id > 1 AND b.id > 1", "pool"),
+        ("SELECT * FROM t", "loop"),
+        ("SELECT * FROM t a, t b WHERE a.id > 1 AND b.id > 1", "loop"),
         ("SELECT * FROM t WHERE id > 1 AND name ~ '(a+)+b'", "pool"),
         ("SELECT * FROM t, generate_series(1, 5) WHERE id > 1", "pool"),
         ("UPDATE t SET name = '' WHERE id > 1", "pool"),
@@ -73,6 +84,13 @@ def test_texts_that_differ_in_literals_share_the_choice(run, database):
 def test_sessions_share_the_history_of_a_plan(run, service):
     run(RANGE, 2)
     assert runner(service)(RANGE) == "loop"
+
+
+def test_a_query_is_measured_again_when_its_table_has_grown(run):
+    sql = "SELECT count(*) FROM t"
+    assert run(sql, 3) == "loop"
+    run("INSERT INTO t (id) SELECT generate_series(1, 1001)")
+    assert [run(sql), run(sql)] == ["pool", "loop"]
 
 
 def test_savepoints_and_settings_stay_in_the_loop(run):
@@ -126,18 +144,13 @@ def test_only_a_small_transaction_commits_in_the_loop(run, level):
 
 
 def test_a_durable_commit_stays_in_the_loop(tmp_path):
-    with exdbsql.connect(tmp_path / "data") as con:
-        service = SqlService(con.session._database, Address("127.0.0.1", 0))
-        service.start()
-        try:
-            run = runner(service)
-            run.session.autocommit = True
-            run("CREATE TABLE t (id integer PRIMARY KEY, n integer)")
-            run("INSERT INTO t VALUES (1, 1)")
-            update = "UPDATE t SET n = n + 1 WHERE id = 1"
-            assert [run(update, 3), run("BEGIN"), run(update), run("COMMIT")] == ["loop"] * 4
-        finally:
-            service.stop()
+    with exdbsql.connect(tmp_path / "data") as con, serving(con.session._database) as service:
+        run = runner(service)
+        run.session.autocommit = True
+        run("CREATE TABLE t (id integer PRIMARY KEY, n integer)")
+        run("INSERT INTO t VALUES (1, 1)")
+        update = "UPDATE t SET n = n + 1 WHERE id = 1"
+        assert [run(update, 3), run("BEGIN"), run(update), run("COMMIT")] == ["loop"] * 4
 
 
 def test_an_offloaded_call_leaves_the_loop_free():
