@@ -89,7 +89,7 @@ class Listener:
         self._request_queue = RequestQueue()
         self.strand = Strand()
         self.wakeups = WakeupQueue()
-        self.wakeups.tell = self._request_queue.wake
+        self.wakeups.tell = self.strand.wake = self._request_queue.wake
         self._is_in_request = False
         self._thread: int | None = None
         self._loop: EventLoop | None = None

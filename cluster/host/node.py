@@ -308,7 +308,7 @@ class ClusterNode:
             NoQuorumError: it may not; says the sum.
             ClusterStoppedError: the runtime has stopped.
         """
-        if not self._runtime.status.has_quorum or self._listener.is_over:
+        if not self._listener.runtime.status.has_quorum or self._listener.is_over:
             self._listener.refuse_when_over()
             if self._runtime.proposals.ended_by:
                 raise leaving_error(self._runtime.proposals.ended_by)

@@ -147,12 +147,10 @@ class ReadyLoop:
     def _open_commands(self) -> None:
         """Take the commands that may leave now: all, or none while answers are due, or others are about to come."""
         request_queue = self.request_queue
-        request_queue.expecting = False  # before the commands are looked at: whoever adds one afterwards wakes the loop
-        if not request_queue.commands:
-            return
         if self.strand.fibers is None and not self.window.is_on and (self._expects_answers() or self._gathers()):
             request_queue.expecting = True
             return
+        request_queue.expecting = False
         self._cut_at, self._gather_until = time.monotonic(), None
         self.window.add(request_queue.take_commands())
 
@@ -185,7 +183,9 @@ class ReadyLoop:
         requests = request_queue.take_requests()
         self._at_work = True
         try:
-            self._open_commands()
+            request_queue.expecting = False  # before the commands are looked at: a later one wakes the loop
+            if request_queue.commands:
+                self._open_commands()
             for request in requests:
                 if replica.has_ready():
                     self.run()
@@ -196,7 +196,7 @@ class ReadyLoop:
                 self.flush_locks()
                 if request_queue.expecting:
                     self._open_commands()
-                if not (replica.has_ready() or self._tell_in_time()):
+                if not (replica.has_ready() or (replica.owes_news() and self._tell_in_time())):
                     break
         finally:
             self._at_work = False
@@ -304,8 +304,6 @@ class ReadyLoop:
     def _tell_in_time(self) -> bool:
         """Send the commit index to followers if no recent message carried it. Return whether that is to be done now."""
         replica = self.replica
-        if not replica.owes_news():
-            return False
         last, now = replica.core.log.last_index, time.monotonic()
         if last != self._news_behind:
             self._news_behind, self._news_at = last, now + NEWS_S

@@ -35,28 +35,25 @@ class Call:
     """One application thread, or one fiber (``fibers.py``), that waits for one result.
 
     Attributes:
+        done: whether the result is there.
+        result: the result, once it is there.
         watcher: told when the result is there; of a fiber.
     """
 
-    __slots__ = ("_done", "_lock", "_result", "watcher")
+    __slots__ = ("_lock", "done", "result", "watcher")
 
     def __init__(self) -> None:
         self._lock = _new_lock()
         self._lock.acquire()
-        self._done = False
-        self._result: object = None
+        self.done = False
+        self.result: object = None
         self.watcher: Callable[[], object] | None = None
-
-    @property
-    def done(self) -> bool:
-        """Whether the result is there."""
-        return self._done
 
     def settle(self, result: object) -> None:
         """Give the result, an exception for a failure; the first one counts."""
-        if not self._done:
-            self._result = result
-            self._done = True  # before `watcher` is read: whoever sets that looks here afterwards
+        if not self.done:
+            self.result = result
+            self.done = True  # before `watcher` is read: whoever sets that looks here afterwards
             self._lock.release()
             watcher = self.watcher
             if watcher is not None:
@@ -67,18 +64,13 @@ class Call:
         fiber = getcurrent()
         if type(fiber) is Fiber:
             return fiber.wait_for(self, timeout_s)
-        if self._done or timeout_s == 0:
-            return self._done
+        if self.done or timeout_s == 0:
+            return self.done
         refuse_to_block_listener()
         if not self._lock.acquire(True, -1 if timeout_s is None else max(0.0, timeout_s)):  # by name it takes longer
-            return self._done
+            return self.done
         self._lock.release()
         return True
-
-    @property
-    def result(self) -> object:
-        """The result, once it is there."""
-        return self._result
 
 
 class WakeupQueue:
@@ -150,9 +142,9 @@ class Submission(Call):
 
     def settle(self, result: object) -> None:
         """Give the result, an exception for a failure; the first one counts."""
-        if not self._done:
-            self._result = result
-            self._done = True  # before `watcher` is read: whoever sets that looks here afterwards
+        if not self.done:
+            self.result = result
+            self.done = True  # before `watcher` is read: whoever sets that looks here afterwards
             if self._wakeups is None or self.awake:
                 self._lock.release()
             else:
@@ -171,9 +163,9 @@ class Submission(Call):
 
     def abandon(self, told: Callable[[object], object]) -> None:
         """Stop waiting. `told` receives the result, immediately or in the settling thread, and may be called twice."""
-        self.watcher = lambda: told(self._result)
-        if self._done:
-            told(self._result)
+        self.watcher = lambda: told(self.result)
+        if self.done:
+            told(self.result)
 
     def wake(self) -> None:
         """Wake the thread; for the wakeup queue, which does it once."""

@@ -30,11 +30,13 @@ class Strand:
 
     Attributes:
         fibers: the fibers of a loop that also serves clients, or None.
+        wake: has `run` called in this turn of the loop.
         is_busy: in a shared loop, whether work has begun and not ended. Nothing else may use the replica then.
     """
 
     def __init__(self) -> None:
         self.fibers: Fibers | None = None
+        self.wake: Callable[[], object] = lambda: None
         self.is_busy = False
         self._queue: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
         self._fiber: object = None
@@ -55,6 +57,14 @@ class Strand:
         if not self.is_busy:
             self.is_busy = True
             self.fibers.begin(self._drain, None)
+
+    def run_in_turn(self, action: Callable[..., object], *arguments: Any) -> None:
+        """Like `run`, but a shared loop first reads its other sockets. One switch to the fiber serves them all."""
+        if self.fibers is None:
+            action(*arguments)
+        else:
+            self._queue.append((action, arguments))
+            self.wake()
 
     def call_later(self, delay_s: float, action: Callable[..., object], *arguments: Any) -> asyncio.TimerHandle:
         """`run` after a delay."""

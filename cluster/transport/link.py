@@ -148,7 +148,7 @@ class Link(asyncio.Protocol):
         self._unsent: list[bytes] = []
         self._pings = 0
         self._unsent_before = 0
-        self._run = turn.strand.run
+        self._strand = turn.strand
         self._polled_by: Selector | None = None
         self._descriptor = -1
         self._read_size = READ_BYTES
@@ -238,7 +238,7 @@ class Link(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         self._traffic.received += len(data)
         self.last_heard = monotonic()
-        self._run(self._take, data)
+        self._strand.run_in_turn(self._take, data)
 
     def _take(self, data: bytes) -> None:
         """Handle the frames. If the strand was busy, the other end may have closed the connection since."""
@@ -269,7 +269,7 @@ class Link(asyncio.Protocol):
 
     def send_encoded(self, data: bytes) -> None:
         """Send a frame's bytes."""
-        if not self.is_open:
+        if not (self._is_clear or self.is_open):
             return
         if not self._unsent:
             self._turn.add(self)
@@ -310,32 +310,25 @@ class Link(asyncio.Protocol):
         data = self._unsent[0] if len(self._unsent) == 1 else b"".join(self._unsent)
         self._unsent.clear()
         self._traffic.sent += len(data)
-        if self._descriptor >= 0:
-            data = self._write_now(data)
-            if not data:
+        if not self._is_clear and self._descriptor >= 0:
+            self._is_clear = not (self._transport.get_write_buffer_size() or self._transport.is_closing())
+        if self._is_clear:
+            try:
+                sent = os.write(self._descriptor, data)
+            except BlockingIOError:
+                sent = 0
+            except OSError:  # broken: `hear` finds that out, behind the last words of the other end
+                with suppress(OSError):
+                    self._transport.get_extra_info("socket").shutdown(socket.SHUT_RDWR)
                 return
+            if sent == len(data):
+                return
+            data = data[sent:]
         self._is_clear = False
         self._transport.write(data)
         if self._transport.get_write_buffer_size() > UNSENT_LIMIT:
             log.warning("closing the connection with %s: the peer is not reading", self.peer_name)
             self.abort()
-
-    def _write_now(self, data: bytes) -> bytes:
-        """Hand a polled connection's bytes to the operating system; what it did not take."""
-        assert self._transport is not None
-        if not self._is_clear:
-            if self._transport.get_write_buffer_size() or self._transport.is_closing():
-                return data
-            self._is_clear = True
-        try:
-            sent = os.write(self._descriptor, data)
-        except BlockingIOError:
-            return data
-        except OSError:  # broken: `hear` finds that out, behind the last words of the other end
-            with suppress(OSError):
-                self._transport.get_extra_info("socket").shutdown(socket.SHUT_RDWR)
-            return b""
-        return b"" if sent == len(data) else data[sent:]
 
     def abort(self) -> None:
         """Close at once; what was not sent is lost."""
@@ -352,7 +345,7 @@ class Link(asyncio.Protocol):
     def connection_lost(self, error: Exception | None) -> None:
         self._stop_polling()
         self.problem = self.problem or error
-        self._run(self._report_closed)
+        self._strand.run(self._report_closed)
 
     def _report_closed(self) -> None:
         if not self.closed.done():
@@ -365,13 +358,13 @@ class BufferedLink(Link, asyncio.BufferedProtocol):
 
     def __init__(self, owner: LinkOwner, traffic: Traffic, turn: Turn, dialled: bool, level: int, size: int) -> None:
         super().__init__(owner, traffic, turn, dialled, level)
-        self.buffer = bytearray(size)
+        self.buffer = memoryview(bytearray(size))
         self._read_size = min(size, READ_BYTES)
 
-    def get_buffer(self, sizehint: int) -> bytearray:
-        """Where asyncio puts what it reads."""
+    def get_buffer(self, sizehint: int) -> memoryview:
+        """Where asyncio puts what it reads. Its TLS reads further records into slices, which must not be copies."""
         return self.buffer
 
     def buffer_updated(self, nbytes: int) -> None:
         """Process the bytes that asyncio has read."""
-        self.data_received(bytes(memoryview(self.buffer)[:nbytes]))
+        self.data_received(bytes(self.buffer[:nbytes]))

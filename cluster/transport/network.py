@@ -22,7 +22,7 @@ class Network(Protocol):
 
     @property
     def supports_direct_polling(self) -> bool:
-        """Whether connections are plain sockets, which a committing thread may read and write
+        """Whether connections are plain sockets, which the event loop may read and write without asyncio
         (``cluster/threads/event_loop.py``).
         """
         ...

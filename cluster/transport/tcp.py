@@ -272,7 +272,7 @@ class TcpTransport:
         peer = self._peers.get(node_id)
         if peer is None or not peer.up:
             return False
-        return self.send_packed(node_id, self.pack(frame), lane, may_drop)
+        return self.send_packed(node_id, encode_frame(frame, self.parameters.compressionLevel), lane, may_drop)
 
     def unsent_bytes(self, node_id: int, lane: int) -> int:
         """The bytes that wait to be sent on a bulk connection."""

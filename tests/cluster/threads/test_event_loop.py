@@ -19,7 +19,7 @@ from exdbsql.cluster.threads import event_loop, fibers
 from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.threads.request_queue import Call, Request, Submission
 from exdbsql.cluster.transport.frames import STOP
-from exdbsql.cluster.transport.link import Link, Traffic, Turn
+from exdbsql.cluster.transport.link import BufferedLink, Link, Traffic, Turn
 from exdbsql.cluster.transport.wire import encode_frame
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, CommitOutcomeUnknownError, Error, InternalError
 from waiting import DEADLINE_S, eventually
@@ -448,3 +448,15 @@ def test_what_the_socket_did_not_take_leaves_before_what_is_sent_later():
         await link.closed
 
     _run(send)
+
+
+def test_a_link_with_a_buffer_takes_two_tls_records_of_one_read():
+    async def receive():
+        owner, frame = _link_owner(), encode_frame([STOP])
+        link = BufferedLink(owner, Traffic(), Turn(), False, 0, 64)
+        for offset in (0, len(frame)):
+            link.get_buffer(-1)[offset:][: len(frame)] = frame  # as asyncio.sslproto does
+        link.buffer_updated(2 * len(frame))
+        assert owner.frame_received.call_count == 2
+
+    _run(receive)
