@@ -109,10 +109,10 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
     keep = [untrack_source("row", scope), "rows[key] = row"]
     scope["sharing"] = store.sharing
     # The indexes get the original row, because they may know its computed values by its identity.
-    share = [f"if not version % {SAMPLE_EVERY}:", "    sharing.examine(row)"]
+    share = [f"if not version % {SAMPLE_EVERY}:", "    store.note_growth()", "    sharing.examine(row)"]
     share += ["if (one := sharing.one) is not None:", "    row = one(row)"]
     changed = " or ".join(f"old[{at}] is not row[{at}]" for at in shared_positions(store.definition))
-    inserts += [*share[:2], "    store.stagger_growth()", *share[2:]]
+    inserts += share
     updates += [f"if {changed}:", *indented(share)] if changed else []
     body += ["if row is None:", *indented([*deletions, "del rows[key]"])]
     body += ["elif old is None:", *indented(inserts + keep), "else:", *indented(updates + keep)]

@@ -11,12 +11,12 @@ Any thread may share rows. A race can only make a pool's accounts less exact.
 """
 
 import gc
-from collections.abc import Callable, Collection, Iterable, Mapping, Sized
+from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from itertools import islice
 from operator import itemgetter
-from typing import Any, Final, Protocol
+from typing import Any, Final
 from uuid import UUID
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
@@ -87,15 +87,6 @@ def shared_positions(table: Table) -> list[int]:
     return [at for at, column in enumerate(table.columns) if _rule(column.type) or _holds_objects(column.type)]
 
 
-class Stored(Protocol):
-    """The table whose rows are shared."""
-
-    definition: Table
-
-    @property
-    def rows(self) -> Sized: ...
-
-
 class _Pool:
     __slots__ = ("counted", "credit", "name", "position", "values")
 
@@ -110,29 +101,34 @@ class Sharing:
 
     Attributes:
         one: returns an identical row with shared values. It is None while there is nothing to do.
-        arriving: the rows that `many` has seen since the table's last bulk change. The pools may grow with them.
     """
 
-    def __init__(self, store: Stored) -> None:
-        self._store = store
+    def __init__(self, table: Table) -> None:
+        self._table = table
         self.clear()
 
     def clear(self) -> None:
         """Drop the pools."""
         self.one: Callable[[Row], Row] | None = None
-        self.arriving = self._samples = 0
+        self._samples = self._passed = 0
+        self._rows = 0  # those of the table, and those that `many` has seen since
         self._has_objects = self._is_compiled = False
         self._pools: list[_Pool] = []
         self._documents: dict[int, DocumentSharing] = {}
+
+    def note_size(self, rows: int) -> None:
+        """Record the number of the table's rows, which limits the pools."""
+        self._rows = rows
 
     def many(self, rows: Iterable[Row]) -> list[Row]:
         """Return identical rows with shared values. An iterator is consumed in batches."""
         rest, shared = iter(rows), list[Row]()
         untrack(shared)
         while batch := list(islice(rest, BATCH_ROWS)):
-            for row in batch[-self.arriving % SAMPLE_EVERY :: SAMPLE_EVERY]:
+            self._rows += len(batch)
+            for row in batch[-self._passed % SAMPLE_EVERY :: SAMPLE_EVERY]:
                 self.examine(row)
-            self.arriving += len(batch)
+            self._passed += len(batch)
             for at, documents in self._documents.items():
                 if self._scope.get(f"pool{at}") is None:  # otherwise most are replaced as a whole
                     documents.compact_objects(map(itemgetter(at), batch))
@@ -153,9 +149,8 @@ class Sharing:
         one = self.one
         if one is None:
             return False
-        return 4 * sum((self._has_objects and gc.is_tracked(row)) or one(row) is not row for row in sample) > len(
-            sample
-        )
+        changed = sum((self._has_objects and gc.is_tracked(row)) or one(row) is not row for row in sample)
+        return 4 * changed > len(sample)
 
     def writes(self, writes: Mapping[Key, Row], are_updates: bool) -> Mapping[Key, Row]:
         """Return the same writes with shared values. Updates keep most values, so only their objects need a pass."""
@@ -174,7 +169,7 @@ class Sharing:
         pools, is_active = self._pools, False
         if not pools:
             return
-        most = min(MOST_VALUES, 2 * _CREDIT + len(self._store.rows) + self.arriving)
+        most = min(MOST_VALUES, _PROBED_ROWS + self._rows)
         for pool, key in zip(pools, self._keys_of(row), strict=True):
             values, value = pool.values, row[pool.position]
             credit = pool.credit - len(values) + pool.counted
@@ -191,7 +186,7 @@ class Sharing:
         self.one = self._share if is_active or self._has_objects else None
 
     def _compile(self) -> None:
-        table = self._store.definition
+        table = self._table
         unique = {key.columns[0] for key in filter(None, (table.primary_key, *table.uniques)) if len(key.columns) == 1}
         scope, pools, keys, body, hiding = dict(_NAMES), [], [], [], []
         documents: dict[int, DocumentSharing] = {}
@@ -217,8 +212,10 @@ class Sharing:
             changed = " or ".join(f"c{pool.position} is not row[{pool.position}]" for pool in pools)
             body += [f"if {changed}:", f"    row = ({values})"]
         body = [f"({values}) = row", *body, *hiding, *[untrack_source("row", scope)] * bool(hiding), "return row"]
-        self._scope, self._has_objects, self._documents = scope, bool(hiding), documents
-        self._share = define_cached("share", ["def share(row):", *indented(body)], scope)
+        share = define_cached("share", ["def share(row):", *indented(body)], scope)
         lines = ["def keys_of(row):", f"    ({values}) = row", f"    return ({' '.join(keys)})"]
-        self._keys_of = define_cached("keys_of", lines, scope)
-        self._pools, self.one, self._is_compiled = pools, self._share if hiding else None, True
+        keys_of, has_objects = define_cached("keys_of", lines, scope), bool(hiding)
+        # No call separates these assignments, so two threads that compile do not mix their results.
+        self._scope, self._share, self._keys_of, self._pools = scope, share, keys_of, pools
+        self._has_objects, self._documents, self._is_compiled = has_objects, documents, True
+        self.one = share if has_objects else None

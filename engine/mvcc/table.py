@@ -36,7 +36,7 @@ from exdbsql.engine.mvcc.memory import ROW_BYTES, row_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
-from exdbsql.engine.mvcc.sharing import SAMPLE_EVERY, Sharing
+from exdbsql.engine.mvcc.sharing import Sharing
 from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import (
     THIN_AT_DEPTH,
@@ -172,7 +172,7 @@ class TableStore:
         self.distributed = Dots() if definition.kind is TableKind.DISTRIBUTED else None
         self.size_of = row_size_function(definition) if sized else None
         self.shape = shape_of(definition)
-        self.sharing = Sharing(self)
+        self.sharing = Sharing(definition)
         self.key_of: Callable[[Row], Key] | None = None
         self.primary: PrimaryIndex | None = None
         if definition.primary_key is not None:
@@ -308,14 +308,14 @@ class TableStore:
             rows.update(inserted)
         growth += self._size(writes.values())
         self.size += growth
-        self.sharing.arriving %= SAMPLE_EVERY
-        self.stagger_growth()
+        self.note_growth()
         if len(writes) >= LARGE:
             release_when_quiet()
         return growth
 
-    def stagger_growth(self) -> None:
-        """Keep the dicts of a large table from growing in one commit (:mod:`exdbsql.engine.mvcc.growth`)."""
+    def note_growth(self) -> None:
+        """Adapt the pools to the table's size, and keep its dicts from growing in one commit. Some commits call it."""
+        self.sharing.note_size(len(self.rows))
         if len(self.rows) >= LARGE_KEYS:
             dicts: list[dict[Key, Any]] = [self.chains, self.touched]
             dicts += [] if self.distributed is None else [self.distributed.by_key]
