@@ -93,7 +93,7 @@ class ExtendedProtocol:
                 self._check_runs_after_error(statement)
             plan = statement.plan
             # The description must hold until the portal runs. A statement that runs at once takes its own locks.
-            if plan is not None and (following < frontend.RUN or session.coordination.contested):
+            if plan is not None and (following != frontend.RUN or session.coordination.contested):
                 session.pipeline.lock_weakly(plan.table_locks)
             if name and (key := decode_text(name, output.encoding)) in session.block.cursors:
                 raise ProgrammingError(f'cursor "{key}" already exists', sqlstate=states.DUPLICATE_CURSOR)

@@ -13,20 +13,18 @@ from exdbsql.schema.errors import ProtocolError
 QUERY, PARSE, BIND, DESCRIBE, EXECUTE, CLOSE, FLUSH, SYNC, FUNCTION_CALL, TERMINATE = b"QPBDECHSFX"
 COPY_DATA, COPY_DONE, COPY_FAIL, PASSWORD = b"dcfp"
 KINDS: Final = frozenset(b"QPBDECHSFXdcf")
-RUN, DESCRIBE_AND_RUN = 256, 257
-"""The ways in which drivers end a request. Each stands for a fixed series of messages in `ENDINGS`."""
-ENDINGS: Final = {
-    b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\4": RUN,
-    b"D\0\0\0\6P\0E\0\0\0\x09\0\0\0\0\0S\0\0\0\4": DESCRIBE_AND_RUN,
-}
-"""Execute of the unnamed portal without a row limit, and Sync; and the same after a Describe of that portal."""
+RUN: Final = 256
+"""The type that stands for the messages with which drivers end a request: Describe of the unnamed portal, which is
+optional, its Execute without a row limit, and Sync. The body is that Describe message, or empty."""
+_EXECUTE_AND_SYNC: Final = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\4"
 CANCEL_REQUEST, SSL_REQUEST, GSS_REQUEST = (1234 << 16 | code for code in (5678, 5679, 5680))
 STARTUP_LIMIT: Final = 10_000
 DETECTION_BYTES: Final = 5
 
 _read_header: Final = struct.Struct("!BI").unpack_from
 _WITH_BODY: Final = KINDS - {FLUSH, SYNC, TERMINATE, COPY_DONE}
-_LONGEST_ENDING: Final = max(map(len, ENDINGS))
+_RUNS: Final = {describe + _EXECUTE_AND_SYNC: (RUN, describe, 0) for describe in (b"", b"D\0\0\0\6P\0")}
+_LONGEST_RUN: Final = max(map(len, _RUNS))
 _PARSING_ERRORS: Final = (ValueError, IndexError, struct.error)
 
 
@@ -83,8 +81,7 @@ class MessageReader:
     def feed(self, data: bytes) -> Iterator[tuple[int, bytes, int]]:
         """For each message that `data` completes, yield its type, its body, and the type of the next message.
 
-        The last is 0 if nothing of that message has arrived. One of the `ENDINGS` counts as a single message if
-        `data` ends with it.
+        The last is 0 if nothing of that message has arrived. Only the end of `data` can become a `RUN`.
         """
         if self._buffer:
             self._buffer += data
@@ -104,9 +101,9 @@ class MessageReader:
             if end > size:
                 self._needed = 1 + length
                 break
-            if size - end <= _LONGEST_ENDING and (ending := ENDINGS.get(data[end:])):
-                yield kind, data[at + 5 : end], ending
-                yield ending, b"", 0
+            if size - end <= _LONGEST_RUN and (run := _RUNS.get(data[end:])):
+                yield kind, data[at + 5 : end], RUN
+                yield run
                 return
             yield kind, data[at + 5 : end], data[end]
             at = end

@@ -34,7 +34,7 @@ Steps = dict[int, Callable[[bytes, int], None]]
 """By message type, the function that takes the body and the type of the next message."""
 
 _COPY_BYTES: Final = 64 * 1024
-_ENDS_REQUEST: Final = frozenset({QUERY, FUNCTION_CALL, SYNC, *frontend.ENDINGS.values()})
+_ENDS_REQUEST: Final = frozenset({QUERY, FUNCTION_CALL, SYNC, frontend.RUN})
 
 
 class MessageHandler:
@@ -49,7 +49,7 @@ class MessageHandler:
         self._rest_of_query: list[Statement] | None = None
         """Within a Query, the statements that have not begun, the last one first."""
         ignored: Steps = dict.fromkeys(frontend.KINDS, _ignore) | {TERMINATE: self._terminate}
-        self._skipping: Steps = ignored | dict.fromkeys((SYNC, *frontend.ENDINGS.values()), self._sync)
+        self._skipping: Steps = ignored | dict.fromkeys((SYNC, frontend.RUN), self._sync)
         self._normal: Steps = self._skipping | {
             QUERY: self._query,
             frontend.PARSE: extended.parse,
@@ -58,7 +58,6 @@ class MessageHandler:
             frontend.EXECUTE: self._execute,
             frontend.CLOSE: extended.close,
             frontend.RUN: self._run,
-            frontend.DESCRIBE_AND_RUN: self._describe_and_run,
             FLUSH: self._flush,
             FUNCTION_CALL: _refuse_function_call,
         }
@@ -160,13 +159,10 @@ class MessageHandler:
         portal.limit = limit
         self._run_portal(portal, name, following == SYNC)
 
-    def _describe_and_run(self, body: bytes, following: int) -> None:
-        extended = self._extended
-        extended.describe_portal(extended.portal or extended.named_portal(b""))
-        self._run(body, following)
-
-    def _run(self, body: bytes, following: int) -> None:
+    def _run(self, describe: bytes, following: int) -> None:
         portal = self._extended.portal or self._extended.named_portal(b"")
+        if describe:
+            self._extended.describe_portal(portal)
         portal.limit = 0
         self._run_portal(portal, b"", True)
         if self._steps is self._normal:  # COPY FROM ignores the Sync
@@ -231,7 +227,6 @@ class MessageHandler:
             frontend.COPY_DONE: self._copy_done,
             frontend.COPY_FAIL: self._copy_fail,
             frontend.RUN: partial(_refuse_during_copy, frontend.EXECUTE),
-            frontend.DESCRIBE_AND_RUN: partial(_refuse_during_copy, frontend.DESCRIBE),
             TERMINATE: self._terminate,
             SYNC: _ignore,
             FLUSH: _ignore,

@@ -351,12 +351,11 @@ def mutated(data, rng):
 
 
 def decoded(parts):
-    endings = {kind: data for data, kind in frontend.ENDINGS.items()}
     reader, messages = frontend.MessageReader(1000), []
     try:
         for part in parts:
             for kind, body, _ in reader.feed(part):
-                messages += frames(endings[kind]) if kind in endings else [message(chr(kind), body)]
+                messages += frames(body + execute() + SYNC if kind == frontend.RUN else message(chr(kind), body))
     except ProtocolError as error:
         messages.append(error.message)
     return messages
