@@ -99,6 +99,11 @@ class Jsonb:
         root = self._root
         return dict(zip(self._layout, root)) if type(root) is tuple else root  # noqa: B905  the argument is slow
 
+    @property
+    def is_scalar(self) -> bool:
+        """Whether the document is neither an object nor an array."""
+        return not isinstance(self._root, (tuple, dict, list))
+
     def member(self, key: str) -> Any:
         """For operators: the node under a key of an object, or `MISSING`. It is faster than a lookup in `root`."""
         root = self._root

@@ -23,9 +23,9 @@ _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 def jsonb_concat(left: Jsonb, right: Jsonb) -> Jsonb:
     """``left || right``."""
+    if (first := left.members()) and (second := right.members()):
+        return Jsonb.of_root(ordered([*zip(*first), *zip(*second)]))  # noqa: B905  the argument is slow
     a, b = left.root, right.root
-    if isinstance(a, dict) and isinstance(b, dict):
-        return Jsonb.of_root(ordered([*a.items(), *b.items()]))
     return checked_document([*(a if isinstance(a, list) else [a]), *(b if isinstance(b, list) else [b])])
 
 
@@ -37,9 +37,9 @@ def jsonb_delete_key(document: Jsonb, key: str) -> Jsonb:
 def jsonb_delete_keys(document: Jsonb, keys: Sequence[str | None]) -> Jsonb:
     """``document - keys``."""
     require_one_dimension(keys)
+    if members := document.members():
+        return Jsonb.of_root({k: v for k, v in zip(*members) if k not in keys})  # noqa: B905  the argument is slow
     root = document.root
-    if isinstance(root, dict):
-        return Jsonb.of_root({k: v for k, v in root.items() if k not in keys})
     if isinstance(root, list):
         return Jsonb.of_root([n for n in root if not (isinstance(n, str) and n in keys)])
     raise DataError("cannot delete from scalar", sqlstate=_INVALID)
@@ -58,7 +58,7 @@ def jsonb_delete_index(document: Jsonb, index: int) -> Jsonb:
 
 def jsonb_delete_path(document: Jsonb, path: Sequence[str | None]) -> Jsonb:
     """``document #- path``."""
-    if not isinstance(document.root, (dict, list)):
+    if document.is_scalar:
         raise DataError("cannot delete path in scalar", sqlstate=_INVALID)
     if has_no_effect(document, path, adds=False):
         return document
@@ -67,7 +67,7 @@ def jsonb_delete_path(document: Jsonb, path: Sequence[str | None]) -> Jsonb:
 
 def jsonb_set(document: Jsonb, path: Sequence[str | None], value: Jsonb, create: bool = True) -> Jsonb:
     """``jsonb_set(document, path, value, create_if_missing)``."""
-    if not isinstance(document.root, (dict, list)):
+    if document.is_scalar:
         raise DataError("cannot set path in scalar", sqlstate=_INVALID)
     if has_no_effect(document, path, adds=create):
         return document
@@ -104,7 +104,7 @@ def jsonb_set_lax(
 
 def jsonb_insert(document: Jsonb, path: Sequence[str | None], value: Jsonb, after: bool = False) -> Jsonb:
     """``jsonb_insert(document, path, value, insert_after)``."""
-    if not isinstance(document.root, (dict, list)):
+    if document.is_scalar:
         raise DataError("cannot set path in scalar", sqlstate=_INVALID)
     if has_no_effect(document, path, adds=True):
         return document
@@ -115,7 +115,7 @@ def jsonb_insert(document: Jsonb, path: Sequence[str | None], value: Jsonb, afte
 @overridable
 def has_no_effect(document: Jsonb, path: Sequence[str | None], *, adds: bool) -> bool:
     require_one_dimension(path)
-    return not path or (not document.root and not adds)
+    return not path or (not document and not adds)
 
 
 def _path(path: Sequence[str | None]) -> list[str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
@@ -147,10 +147,10 @@ def _array(document: Jsonb, what: str) -> list[Any]:
     raise DataError(f"cannot {what} {'an object' if isinstance(root, dict) else 'a scalar'}", sqlstate=_INVALID)
 
 
-def _object(document: Jsonb, what: str) -> dict[str, Any]:
+def _object(document: Jsonb, what: str) -> Iterable[tuple[str, Any]]:
+    if members := document.members():
+        return zip(*members)  # noqa: B905  the argument is slow
     root = document.root
-    if isinstance(root, dict):
-        return root
     raise DataError(f"cannot {what} {'an array' if isinstance(root, list) else 'a scalar'}", sqlstate=_INVALID)
 
 
@@ -166,17 +166,17 @@ def jsonb_array_elements_text(document: Jsonb) -> list[tuple[str | None]]:
 
 def jsonb_each(document: Jsonb) -> list[tuple[str, Jsonb]]:
     """``jsonb_each``."""
-    return [(key, Jsonb.of_root(node)) for key, node in _object(document, "call jsonb_each on").items()]
+    return [(key, Jsonb.of_root(node)) for key, node in _object(document, "call jsonb_each on")]
 
 
 def jsonb_each_text(document: Jsonb) -> list[tuple[str, str | None]]:
     """``jsonb_each_text``."""
-    return [(key, node_text(node)) for key, node in _object(document, "call jsonb_each_text on").items()]
+    return [(key, node_text(node)) for key, node in _object(document, "call jsonb_each_text on")]
 
 
 def jsonb_object_keys(document: Jsonb) -> list[tuple[str]]:
     """``jsonb_object_keys``."""
-    return [(key,) for key in _object(document, "call jsonb_object_keys on")]
+    return [(key,) for key, _ in _object(document, "call jsonb_object_keys on")]
 
 
 def jsonb_to_recordset(document: Jsonb, names: Sequence[str], parsers: Sequence[Any]) -> list[tuple[Any, ...]]:

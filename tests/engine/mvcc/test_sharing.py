@@ -152,6 +152,7 @@ def test_a_column_without_repetitions_has_a_small_pool_until_it_repeats():
         *("doc #> '{}'", "doc #> '{none}'", "doc ? 'id'", "doc ? 'a'", "doc @> '{}'", "doc @> '[]'", "doc - 'id'"),
         *('doc @> \'{"tags": ["a"]}\'', "doc @> '{\"none\": null}'", "doc || doc", "jsonb_typeof(doc)"),
         *("doc = doc::text::jsonb", 'doc > \'{"id": 7, "tags": ["a"]}\'', "jsonb_build_array(doc)"),
+        *("jsonb_set(doc, '{id}', '1')", "doc #- '{tags,0}'", "doc || '[1]'", "jsonb_object_keys(doc)"),
     ],
 )
 def test_operators_treat_a_compact_document_like_any_other(documents, expression):
