@@ -7,7 +7,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
-from uuid import UUID, uuid4
+from uuid import UUID
 
 from exdbsql.engine.txn.sequences import Position, SequenceLog, SequenceValues, after_value
 from exdbsql.schema.base.caches import text_cache
@@ -24,6 +24,7 @@ from exdbsql.schema.sqlstate import (
     UNDEFINED_TABLE,
     WRONG_OBJECT_TYPE,
 )
+from exdbsql.schema.values.uuids import random_uuid
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.routine_host import RoutineHost
@@ -227,7 +228,7 @@ class SessionValues:
 
     def random_uuid(self) -> UUID:
         """gen_random_uuid(): a statement that runs again gets the same ones, as from a sequence."""
-        value: UUID = next(self.former.get(_UUIDS, _NONE), None) or uuid4()
+        value: UUID = next(self.former.get(_UUIDS, _NONE), None) or random_uuid()
         if self.statement is not None:
             self.statement.setdefault(_UUIDS, []).append(value)
         return value

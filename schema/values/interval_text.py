@@ -86,7 +86,10 @@ def _parse_fields(text: str, unit: units.Unit, in_minutes: bool) -> Interval:
     total = Accumulator()
     digits, _, word = text.partition(" ")
     if len(digits) < 10 and digits.isdigit() and text.isascii() and word.isalpha() and (only := units.unit_named(word)):
-        total.add(only, int(digits), 0.0)  # what ``(n || ' days')::interval`` gives for each row
+        number = int(digits)  # ``(n || ' days')::interval`` gives this form for each row.
+        if only.microseconds:
+            return Interval(0, 0, number * only.microseconds)
+        total.add(only, number, 0.0)
         return total.interval()
     backwards = False
     seen: set[str] = set()

@@ -5,7 +5,6 @@ from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Compare
 from exdbsql.engine.query.runtime.arithmetic import round_float
-from exdbsql.schema.base.overrides import active_overrides
 from exdbsql.schema.values.interval_arithmetic import add_multiple
 from exdbsql.schema.values.jsonb import MISSING, Jsonb
 
@@ -33,7 +32,7 @@ def fused(call: Call) -> Call:
     """One call for this one and a call among its arguments, or else the same call."""
     at, templates = _FUSED.get(call.template, (0, {}))
     inner = call.args[at] if templates else None
-    if not isinstance(inner, Call) or inner.template not in templates or active_overrides():
+    if not isinstance(inner, Call) or inner.template not in templates:
         return call
     args = (*call.args[:at], *inner.args, *call.args[at + 1 :])
     return replace(call, template=templates[inner.template], args=args, names=_NAMES)
@@ -43,7 +42,7 @@ def fused_equality(test: Compare) -> Call | None:
     """One call for ``document -> key = value``, as ORMs filter documents, or None for another comparison."""
     match test:
         case Compare(op="==", left=Call(template="jsonb_get({0}, {1})", args=(document, key)), right=value):
-            if key.known_type.is_text and not active_overrides():
+            if key.known_type.is_text:
                 args, names = (document, key, value), (("member_equals", _member_equals),)
                 return Call(test.type, True, "=", "member_equals({0}, {1}, {2})", args, names=names)
     return None

@@ -11,7 +11,6 @@ from exdbsql.engine.query.runtime.datetimes import truncated_in_zone, unit_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import EXACT
-from exdbsql.schema.base.overrides import Overrides, active_overrides
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values import interval_arithmetic as arithmetic
@@ -26,7 +25,7 @@ from exdbsql.schema.values.session_zone import (
     with_zone,
     without_zone,
 )
-from exdbsql.schema.values.time_zones import named_zone, offset_zone
+from exdbsql.schema.values.time_zones import iana_names, named_zone, offset_zone
 
 UTC: Final = datetime.UTC
 _OVERFLOW: Final = sqlstate.DATETIME_FIELD_OVERFLOW
@@ -199,27 +198,34 @@ def date_bin(stride: Interval, value: datetime.datetime, origin: datetime.dateti
 
 def at_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamp AT TIME ZONE zone``: when the clocks there showed it; of two such moments the second, in standard time."""
-    return moment_of(value, _clock(zone, active_overrides()).zone)
+    return moment_of(value, _zone(zone))
 
 
 def in_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamptz AT TIME ZONE zone``: what the clocks there showed."""
-    clock = _clock(zone, active_overrides())
+    clock = _clock(zone)
+    if clock is None:
+        return local_time(value, named_zone(zone))
     origin = clock[value.toordinal()] if value.tzinfo is UTC else None
     return local_time(value, clock.zone) if origin is None else origin + (value - EPOCH)
 
 
 @text_cache(32)
-def _clock(zone: str, overrides: Overrides | None) -> WallClock:
-    """The clock of a zone. The active `overrides` are part of the cache key."""
-    return WallClock(named_zone(zone))
+def _clock(name: str) -> WallClock | None:
+    """The clock for a name of the time zone database. Other names are not cached, because overrides may change them."""
+    return WallClock(named_zone(name)) if name.lower() in iana_names() else None
+
+
+def _zone(name: str) -> datetime.tzinfo:
+    clock = _clock(name)
+    return named_zone(name) if clock is None else clock.zone
 
 
 def trunc_in_zone(unit: str, value: datetime.datetime, zone: str) -> datetime.datetime:
     """``date_trunc`` in a zone."""
     if isinstance(value, Infinite):
         return value
-    return truncated_in_zone(unit_name(unit), value, _clock(zone, active_overrides()).zone)
+    return truncated_in_zone(unit_name(unit), value, _zone(zone))
 
 
 def at_offset(offset: Interval, value: datetime.datetime) -> datetime.datetime:
