@@ -74,6 +74,7 @@ class PreparedStatement:
         calls_routines: whether it calls a routine of the dictionary.
         calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
         procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
+        sample: the statement whose plan it runs, if it stands for one length of a list of parameters.
         size_bytes: an estimate of the memory that it takes.
     """
 
@@ -107,6 +108,7 @@ class PreparedStatement:
     calls_routines: bool = False
     calls_volatile: bool = False
     procedure: RoutineCall | None = None
+    sample: PreparedStatement | None = field(repr=False, default=None)
 
     def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:
         """Execute the statement and return its rows, or the count of changed rows if it has no result columns.

@@ -74,6 +74,7 @@ def _with_parameters(
 
     return replace(
         sample,
+        sample=sample,
         parameters=Placeholders("numeric", count=len(numbers)),
         slots=tuple(sample.slots[number] for number in numbers),
         converters=tuple(sample.converters[number] for number in numbers),

@@ -19,7 +19,7 @@ Binder = Callable[..., tuple[Any, ...]]
 """``bind(parameters[, call])``. Conversions go through `call`, which may supply their context variables."""
 
 _MOST_PARAMETERS: Final = 100
-"""Longer parameter lists are rarely repeated often enough to repay their compilation."""
+"""Longer parameter lists, and those whose length varies, are rarely repeated often enough to repay compilation."""
 
 
 def fast_binder(bound: Bound, converters: Sequence[Converter | None]) -> Binder:
@@ -28,7 +28,7 @@ def fast_binder(bound: Bound, converters: Sequence[Converter | None]) -> Binder:
     if not converters:
         return lambda parameters, call=call: bound.bind(parameters) if parameters else literals
     general = partial(bind_values, placeholders, converters)
-    if len(converters) > _MOST_PARAMETERS:
+    if len(converters) > _MOST_PARAMETERS or bound.statement.sample is not None:
         return lambda parameters, call=call: literals + call(general, parameters)
     guards = tuple(
         f"type(p{number}) in NATIVE_CLASSES" if convert is None else slot.type and slot.type.guard(f"p{number}")

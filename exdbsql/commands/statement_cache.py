@@ -489,6 +489,8 @@ class StatementCache:
         base = self._bases.get(id(bound.statement))
         if base is None or base._bound.statement is not bound.statement or base.dictionary is not bound.dictionary:
             planned = PlannedStatement(bound)
+            if (sample := bound.statement.sample) is not None:
+                planned.shared_usage = self._of(bound._replace(statement=sample)).shared_usage
             _remember(self._bases, id(bound.statement), planned)
             return planned
         return base.with_literals(bound)
