@@ -5,6 +5,7 @@ import pytest
 from exdbsql.commands.statement_cache import LIMIT
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.query import prepare
 
 
 @pytest.fixture
@@ -56,3 +57,14 @@ def test_a_plan_of_a_former_dictionary_is_not_found(con: Connection) -> None:
     con.execute("INSERT INTO scratch VALUES (7, 8, 9)")
     for _ in range(3):
         assert con.execute("SELECT * FROM scratch WHERE id = 7").fetchall() == [(7, 8, 9)]
+
+
+def test_sessions_share_plans_only_within_a_time_zone(database, monkeypatch):
+    compiled, original = [], prepare.compile_source
+    first, second, other = (database.connect() for _ in range(3))
+    for connection, zone in ((first, "Asia/Tokyo"), (second, "Asia/Tokyo"), (other, "Europe/Berlin")):
+        connection.execute(f"SET TIME ZONE '{zone}'")
+    monkeypatch.setattr(prepare, "compile_source", lambda *given: compiled.append(given) or original(*given))
+    query = "SELECT extract(epoch FROM '1970-01-02'::timestamptz) / 3600"
+    assert [one.execute(query).fetchone()[0] for one in (first, second, other)] == [15, 15, 23]
+    assert len(compiled) == 2

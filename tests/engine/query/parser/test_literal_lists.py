@@ -55,18 +55,6 @@ def test_lists_of_different_lengths_share_plans(con, monkeypatch, pattern, item,
     assert len(compiled) == plans
 
 
-def test_sessions_share_plans_only_within_a_time_zone(monkeypatch):
-    compiled, original = [], prepare.compile_source
-    with exdbsql.open_database() as database:
-        first, second, other = (database.connect() for _ in range(3))
-        for connection, zone in ((first, "Asia/Tokyo"), (second, "Asia/Tokyo"), (other, "Europe/Berlin")):
-            connection.execute(f"SET TIME ZONE '{zone}'")
-        monkeypatch.setattr(prepare, "compile_source", lambda *given: compiled.append(given) or original(*given))
-        query = "SELECT extract(epoch FROM '1970-01-02'::timestamptz) / 3600"
-        assert [one.execute(query).fetchone()[0] for one in (first, second, other)] == [15, 15, 23]
-        assert len(compiled) == 2
-
-
 def test_a_partial_index_serves_the_lists_that_imply_its_condition(con):
     con.execute("INSERT INTO t SELECT g, 'n' || g % 50, g FROM generate_series(1, 500) g")
     con.execute("CREATE INDEX few ON t (price) WHERE name IN ('n1', 'n2', 'n3')")
