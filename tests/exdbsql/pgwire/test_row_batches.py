@@ -1,0 +1,34 @@
+"""The generated row encoder gives the same bytes as the interpreted one."""
+
+import pytest
+
+from exdbsql.pgwire import results
+from exdbsql.pgwire.results import RowFormat
+
+VALUES = """
+    -n, n * 10000000000, n % 2 = 0, n / 3.0, 0.00 * n, n / 7::float8, 1e-9 * n, repeat('é', n * 300), 'a'::char(3),
+    date '0099-01-01' + n, timestamp '2020-01-01' + n * interval '1.5 s', timestamptz '2020-01-01' + n * interval '0.25 s',
+    'infinity'::timestamptz, md5(n::text)::uuid, ARRAY[md5(n::text)::uuid], jsonb_build_object('ü', n), 'é'::s.uuid,
+    'é'::s.date, nullif(n, 2), nullif(n::text, '1')
+"""
+
+
+@pytest.mark.parametrize("limit_bytes", [1, 10**6])
+@pytest.mark.parametrize("formats", [b"", b"\0\1"], ids=["text", "binary"])
+def test_both_encoders_agree(database, monkeypatch, formats, limit_bytes):
+    session = database.open_session()
+    for sql in ("CREATE SCHEMA s", "CREATE TYPE s.uuid AS ENUM ('é')", "CREATE TYPE s.date AS ENUM ('é')"):
+        session.run(sql)
+    session.run("SET TIME ZONE 'Asia/Kolkata'")
+    shape, rows, _, _ = session.run(f"SELECT {VALUES} FROM generate_series(0, 4) n")
+
+    def encoded(interpreted_rows):
+        monkeypatch.setattr(results, "_INTERPRETED_ROWS", interpreted_rows)
+        out, row_format = (
+            bytearray(),
+            RowFormat(shape.columns, formats, "utf-8", session.date_style, session.check_room),
+        )
+        return row_format.write(out, rows, 1, 5, limit_bytes), out
+
+    assert encoded(0) == encoded(100)
+    assert encoded(0)[0] == (2 if limit_bytes == 1 else 5)
