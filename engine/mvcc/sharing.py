@@ -32,8 +32,9 @@ from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 
 SAMPLE_EVERY: Final = 61
-BATCH_ROWS: Final = 1000
-"""The duplicates of one batch are freed before the next is made. The allocator would keep the memory of more."""
+BATCH_ROWS: Final = 200
+"""The duplicates of one batch are freed before the next is made. The allocator would keep the memory of more, and more
+live objects would make full garbage collections frequent."""
 MOST_VALUES: Final = 1 << 17
 
 _FIRST_SAMPLES: Final = 16

@@ -12,7 +12,7 @@ from exdbsql.schema.types.codec import unpack_tuples
 from exdbsql.schema.types.column_decoding import unpack_array
 
 LARGE_BYTES: Final = 8 << 10
-BATCH_ITEMS: Final = 1000
+BATCH_ITEMS: Final = 200
 
 _ARRAY_HEADERS: Final = frozenset({*range(0x90, 0xA0), 0xDC, 0xDD})
 

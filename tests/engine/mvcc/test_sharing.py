@@ -12,7 +12,6 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability.image import image, load
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import changes_to_wire, read
-from exdbsql.engine.mvcc import sharing
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack_tuples
@@ -141,7 +140,7 @@ def test_a_column_without_repetitions_has_a_small_pool_until_it_repeats():
     store.sharing.many((f"value {number}",) for number in range(30_000))
     assert store.sharing.one is None
     assert len(store.sharing._pools[0].values) < 5000
-    repeated = store.sharing.many((f"other {number % 5}",) for number in range(4 * sharing.BATCH_ROWS))
+    repeated = store.sharing.many((f"other {number % 5}",) for number in range(4000))
     assert len({id(value) for (value,) in repeated[-100:]}) == 5
 
 
