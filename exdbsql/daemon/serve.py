@@ -43,9 +43,8 @@ if TYPE_CHECKING:
 if sys.platform != "win32":
     import resource
 
-SWITCH_INTERVAL_S: Final = 0.001
-"""How long a statement's thread may hold the interpreter while the listener waits: the default, 5 ms, is much for a
-heartbeat or a commit of another node."""
+SWITCH_INTERVAL_S: Final = 0.0002
+"""How long a pool thread may hold the GIL while the event loop waits. A short statement waits for it three times."""
 
 FILES_BESIDE_CLIENTS: Final = 256
 """Open files that a node needs for itself: other nodes, logs, modules."""
