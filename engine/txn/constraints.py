@@ -281,6 +281,13 @@ def index_violation(store: TableStore, index: Index, writes: Mapping[Key, Row | 
     return None
 
 
+def check_still_unique(overlay: Overlay, deferred: Collection[str]) -> None:
+    """Raise ConflictError if a commit has taken one of the unique values that a transaction has written."""
+    broken = newest_violation(overlay.store, overlay.writes)
+    if isinstance(broken, IntegrityError) and broken.constraint not in deferred:
+        raise unique_conflict(broken)
+
+
 def may_collide(overlay: Overlay, snapshot: int) -> bool:
     """A quick test of many writes against few commits, without which a long loop would take quadratic time."""
     store = overlay.store

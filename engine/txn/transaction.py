@@ -735,15 +735,11 @@ class Transaction(Reads):
                     for key in overlay.writes.keys() & store.chains.keys():
                         if store.chains[key][0] > snapshot:
                             raise constraints.write_conflict(store, key, None)
-                    if store.checked_indexes and (self.catalog is not None or not self.takes_locks):
-                        self._check_unique_values(overlay)  # locked ones are left to the commit
+                    if store.checked_indexes and (  # locked values are left to the commit
+                        self.catalog or (not self.takes_locks and constraints.may_collide(overlay, snapshot))
+                    ):
+                        constraints.check_still_unique(overlay, self.deferral.deferred_of(store))
             self._move_snapshot()
-
-    def _check_unique_values(self, overlay: Overlay) -> None:
-        if self.catalog or constraints.may_collide(overlay, self.snapshot):
-            broken = constraints.newest_violation(overlay.store, overlay.writes)
-            if isinstance(broken, IntegrityError) and broken.constraint not in self.deferral.deferred_of(overlay.store):
-                raise constraints.unique_conflict(broken)
 
     def _move_snapshot(self) -> None:
         holders = self._database.snapshots.holders
