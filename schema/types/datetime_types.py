@@ -7,6 +7,7 @@ Python's limits apply to finite values: years 1 to 9999 and no time ``24:00``.
 import re
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta, timezone
+from functools import lru_cache
 from typing import Any
 
 from exdbsql.schema import sqlstate
@@ -18,6 +19,7 @@ from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS, BadSpelling, m
 from exdbsql.schema.values.infinity import INFINITE_TIMESTAMP, Infinite, midnight
 from exdbsql.schema.values.session_zone import (
     displayed,
+    offset_text,
     with_zone,
     without_zone,
 )
@@ -286,10 +288,9 @@ def format_timestamp(value: datetime) -> str:
     """``1999-01-08 04:05:06.789``, or what the DateStyle in force asks for."""
     if isinstance(value, Infinite):
         return value.isoformat()
-    style = date_style.current.get()
-    if style.output == "ISO" and value.tzinfo is None:
-        return value.isoformat(" ").rstrip("0") if value.microsecond else value.isoformat(" ")
-    clock = format_time(value.time())
+    style, clock = date_style.current.get(), format_time(value.time())
+    if style.output == "ISO":
+        return f"{value.date().isoformat()} {clock}"
     if style.output != "Postgres":
         return f"{format_date(value.date())} {clock}"
     month = MONTHS[value.month - 1][:3]
@@ -305,5 +306,8 @@ def format_timestamptz(value: datetime) -> str:
     local = value if style.zone is None else displayed(value)
     if style.output != "ISO":
         return f"{format_timestamp(local)} {local.tzname()}"
-    text = local.isoformat(" ")  # the offset follows 19 characters, or 26 with a fraction
-    return (text[:26].rstrip("0") + text[26:] if local.microsecond else text).removesuffix(":00")
+    offset = "+00" if style.zone is None else _offset_text(local.utcoffset())
+    return f"{local.date().isoformat()} {format_time(local.time())}{offset}"
+
+
+_offset_text = lru_cache(256)(offset_text)
