@@ -160,7 +160,6 @@ def test_a_short_form_draws_with_its_locks_and_a_failed_one_takes_one_value(cons
     assert run(cons[1], "SELECT id FROM note ORDER BY id") == [1, 2, 3, 4, 6]
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize(("where", "asked"), [("", 0), ("WHERE n = 0", 1)])
 def test_an_update_of_a_selected_row_asks_the_leader_only_if_it_can_free_a_value(cons, requests, where, asked):
     everywhere(cons, "CREATE TABLE stock (id int PRIMARY KEY, code int, n int)")
@@ -181,7 +180,6 @@ def test_an_update_of_a_selected_row_asks_the_leader_only_if_it_can_free_a_value
     assert run(two, "SELECT n FROM stock") == [3]
 
 
-@pytest.mark.patches
 @pytest.mark.parametrize(("parent", "asked"), [(1, 1), (2, 0)])
 def test_a_deferred_reference_to_a_locked_row_needs_no_request(cons, requests, parent, asked):
     everywhere(cons, "CREATE TABLE part (item int REFERENCES item DEFERRABLE INITIALLY DEFERRED)")
