@@ -118,7 +118,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         kind=bound.kind,
         columns=tuple(map(_result_column, bound.columns)) if returns_rows else None,
         parameters=parsed.placeholders,
-        source=function.source,
+        listing=partial(_listing, bound, database),
         explanation=Lazy(partial(plan_lines, bound, database.dictionary)),
         writes=bool(bound.changes or locked_tables(context) or calls_volatile),
         calls_routines=bool(routines) or bound.has_triggers,
@@ -154,7 +154,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
         is_short=Lazy(partial(is_short, bound, database.dictionary)),
         size_bytes=_plan_bytes(
-            source.text, function.source, len(context.slots) + len(source.values) + len(bound.columns)
+            source.text, function.length, len(context.slots) + len(source.values) + len(bound.columns)
         ),
     )
     literals = context.slots[: count - (source.layout.collection_count if source.layout else 0)]
@@ -196,9 +196,14 @@ def _function(bound: BoundStatement, database: Catalog) -> Run:
     return compile_statement(bound, database).call
 
 
-def _plan_bytes(sql: str, source: str, values: int) -> int:
+def _listing(bound: BoundStatement, database: Catalog) -> str:
+    """Few statements are ever listed, so the function is generated again."""
+    return compile_statement(bound, database).listing()
+
+
+def _plan_bytes(sql: str, source_length: int, values: int) -> int:
     """Fitted to what tracemalloc reports. `values` counts literals, parameters and result columns."""
-    return 22_000 + 3 * getsizeof(sql) + 10 * len(source) + 350 * values
+    return 22_000 + 3 * getsizeof(sql) + 15 * source_length + 350 * values
 
 
 def _stream(bound: BoundStatement, database: Catalog) -> Run | None:

@@ -357,7 +357,7 @@ class _Plans:
             kind="explain",
             columns=(ResultColumn(name, JSON if options.as_json else TEXT),),
             parameters=inner.statement.parameters,
-            source=inner.statement.source,
+            listing=inner.statement.listing,
             explanation=inner.statement.explanation,
             writes=analyze and inner.statement.writes,
             calls_routines=inner.statement.calls_routines,

@@ -12,8 +12,10 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.bulk import BulkChange
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Origin
 from exdbsql.engine.query.lazy import Lazy
+from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.replanning import Run
 from exdbsql.engine.query.semantics.context import Slot
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, groups_to_try
@@ -33,7 +35,7 @@ from exdbsql.schema.types.sql_types import SqlType
 _INVALID: Final = (ProgrammingError, NotSupportedError, DataError)
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ResultColumn:
     """A column of a result."""
 
@@ -50,7 +52,7 @@ class PreparedStatement:
         kind: ``select``, ``insert``, ``update``, ``delete``, ``call`` or ``explain``.
         columns: of the result; None where `run` gives a count of rows.
         parameters: the placeholders.
-        source: the generated Python.
+        listing: makes `source`.
         explanation: the plan as lines of text.
         writes: whether it changes a table.
         tables: names of the tables it touches.
@@ -81,7 +83,7 @@ class PreparedStatement:
     kind: str
     columns: tuple[ResultColumn, ...] | None
     parameters: Placeholders
-    source: str
+    listing: Callable[[], str] = field(repr=False)
     explanation: Lazy[list[str]] = field(repr=False)
     writes: bool
     tables: tuple[str, ...]
@@ -109,6 +111,11 @@ class PreparedStatement:
     calls_volatile: bool = False
     procedure: RoutineCall | None = None
     sample: PreparedStatement | None = field(repr=False, default=None)
+
+    @property
+    def source(self) -> str:
+        """The generated Python."""
+        return deeply(self.listing)
 
     def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:
         """Execute the statement and return its rows, or the count of changed rows if it has no result columns.

@@ -63,10 +63,11 @@ OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`")
 
 _LETTER = r"(?:[A-Za-z_]|[^\x00-\x7f\s])"
 _NAME_TAIL = r"(?:[A-Za-z0-9_$]++|[^\x00-\x7f\s])*+"
+_SHORT_NAME = r'"[\ !\#-~]{1,63}+"(?!")'
 _LEXICON = re.compile(
     rf"""(?: \s++ | --[^\r\n]*+ )*+ (?:
       (?P<punctuation> [,()] | \.(?![0-9.]) )
-    | (?P<name> "[\ !\#-~]{{1,63}}+"(?!") )
+    | (?P<name> {_SHORT_NAME} ) (?: \. (?P<member> {_SHORT_NAME} ) (?P<comma> , )?+ )?+
     | (?P<word> (?![eEbBxXnN]'|[uU]&['"]) {_LETTER}{_NAME_TAIL} )
     | (?P<number> 0[xXoObB]\w+ | (?:[0-9][0-9_]*(?:\.(?!\.)[0-9_]*)?|\.[0-9][0-9_]*)(?:[eE][+-]?[0-9]+)? )
     | (?P<string> [eE]'(?:[^'\\]++|\\.|'')*+' | (?:[bBxXnN]|[uU]&)?'(?:[^']++|'')*+' )
@@ -102,6 +103,14 @@ def scan(text: str, start: int = 0) -> Iterator[Token]:
     while found := _LEXICON.match(text, position):
         kind = found.lastgroup
         assert kind is not None
+        if kind == "comma" or kind == "member":  # most of an ORM's text is such names, so one match reads them
+            (start, dot), (second, position) = found.span("name"), found.span("member")
+            yield _new(Token, (_QUOTED_NAME, text[start + 1 : dot - 1], start, dot))
+            yield _new(Token, (_SYMBOL, ".", dot, second))
+            yield _new(Token, (_QUOTED_NAME, text[second + 1 : position - 1], second, position))
+            if kind == "comma":
+                yield _new(Token, (_SYMBOL, ",", position, position := position + 1))
+            continue
         start, position = found.span(kind)
         raw = found[kind]
         if kind == "punctuation":

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from contextvars import Context, copy_context
-from dataclasses import dataclass
 from decimal import getcontext, setcontext
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -14,6 +14,7 @@ from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.triggered_changes import TriggeredChangeCompiler
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Update
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
@@ -24,11 +25,12 @@ _MANY: Final = 20
 _NUMERIC: Final = NumericContext(NUMERIC_CONTEXT)
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class CompiledFunction:
-    """A function ``run(txn, p)`` and its listing for EXPLAIN PYTHON."""
+    """A function ``run(txn, p)``, the length of its source, and what makes its listing for EXPLAIN PYTHON."""
 
-    source: str
+    length: int
+    listing: Callable[[], str]
     call: Callable[[Any, tuple[Any, ...]], Any]
 
 
@@ -51,7 +53,7 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
         result = rows.rows(bound.query, module.root)
     compiled = _compiled(module, result, has_changes=bool(bound.changes))
     if (bound.changes or calls_volatile) and any(routine.volatility != "volatile" for routine in routines):
-        return CompiledFunction(compiled.source, with_statement_start(compiled.call))
+        return CompiledFunction(compiled.length, compiled.listing, with_statement_start(compiled.call))
     return compiled
 
 
@@ -79,7 +81,7 @@ def _compiled(module: Module, result: str, *, has_changes: bool) -> CompiledFunc
     call = module.function(
         "run", lines, getcontext=getcontext, NumericContext=NumericContext, in_numeric_context=_in_numeric_context
     )
-    return CompiledFunction(module.listing(lines), call)
+    return CompiledFunction(sum(map(len, lines)), partial(module.listing, lines), call)
 
 
 def with_exact_numerics(variables: Context) -> Context:

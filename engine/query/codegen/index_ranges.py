@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import TOP
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import RangeAccess, Scan, SeekAccess
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class IndexRange:
     """The source of a range. It is invalid if one of the tests in `unusual` holds, such as that for a NULL bound."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.term_search import Matches
@@ -11,6 +10,7 @@ from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import (
     HashAccess,
     ListAccess,
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Demand:
     """What the consumer of a scan needs.
 

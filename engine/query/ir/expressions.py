@@ -8,9 +8,9 @@ A type of None means *unknown*: a string literal, NULL or parameter whose contex
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal
 
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Record
@@ -25,9 +25,10 @@ class Node:
     """An expression or a plan node. `plan.walk` keeps the nodes below it in `_below`, because it never changes."""
 
     __slots__ = ("_below",)
+    _below: list[Any]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Expr(Node):
     """Base of all expressions."""
 
@@ -41,7 +42,7 @@ class Expr(Node):
         return self.type
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Const(Expr):
     """A value known when the statement is prepared, in the stored form of its type."""
 
@@ -61,14 +62,14 @@ class Const(Expr):
         return hash((self.type, self.nullable, self.value))
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Param(Expr):
     """A value given at each run: a lifted literal or a user's parameter, at `slot` of the parameter tuple."""
 
     slot: int
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ParamList(Expr):
     """Items of an `InList`: the tuple at `slot`, which has about `count` values and at most `most`.
 
@@ -81,7 +82,7 @@ class ParamList(Expr):
     item: Expr | None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Column(Expr):
     """Column `index` of relation `rel`; `name` is for messages only."""
 
@@ -90,7 +91,7 @@ class Column(Expr):
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Call(Expr):
     """A function or operator.
 
@@ -116,12 +117,12 @@ class Call(Expr):
     is_quick: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Accumulator(Expr):
     """The intermediate result of a `Fold`."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Fold(Expr):
     """A long operator chain, ``first + a - b + ...``. Each step reads the previous result as its `Accumulator`.
 
@@ -132,7 +133,7 @@ class Fold(Expr):
     steps: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Compare(Expr):
     """``left op right`` with op one of ``== != < <= > >=``."""
 
@@ -141,7 +142,7 @@ class Compare(Expr):
     right: Expr
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Logical(Expr):
     """AND or OR of two or more."""
 
@@ -149,14 +150,14 @@ class Logical(Expr):
     args: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Not(Expr):
     """Three-valued NOT."""
 
     arg: Expr
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class IsNull(Expr):
     """``arg IS [NOT] NULL``."""
 
@@ -164,7 +165,7 @@ class IsNull(Expr):
     negated: bool
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class IsTruth(Expr):
     """``arg IS [NOT] TRUE`` or FALSE."""
 
@@ -173,7 +174,7 @@ class IsTruth(Expr):
     negated: bool
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class IsDistinct(Expr):
     """``left IS [NOT] DISTINCT FROM right``."""
 
@@ -182,7 +183,7 @@ class IsDistinct(Expr):
     negated: bool
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class InList(Expr):
     """``arg IN (items)``."""
 
@@ -190,7 +191,7 @@ class InList(Expr):
     items: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class InArray(Expr):
     """``arg = ANY (array)`` of an array that is the same for all rows."""
 
@@ -198,7 +199,7 @@ class InArray(Expr):
     array: Expr
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Case(Expr):
     """Searched CASE; the simple form is bound to it."""
 
@@ -206,14 +207,14 @@ class Case(Expr):
     default: Expr
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Coalesce(Expr):
     """The first argument that is not NULL."""
 
     args: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ScalarSubquery(Expr):
     """The value of a single-column subquery: NULL for no rows, and error 21000 for several.
 
@@ -224,21 +225,21 @@ class ScalarSubquery(Expr):
     whole: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RowSubquery(Expr):
     """The single row of a subquery as a tuple, or NULL for no rows. The parent must unpack it."""
 
     plan: Plan
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Exists(Expr):
     """Whether the subquery has a row."""
 
     plan: Plan
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HasMatch(Expr):
     """A hashed EXISTS: whether the uncorrelated `plan` has a row with these values, none of which is NULL."""
 
@@ -246,7 +247,7 @@ class HasMatch(Expr):
     plan: Plan
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class InSubquery(Expr):
     """``args IN (plan)``, one argument for each column."""
 
@@ -254,7 +255,7 @@ class InSubquery(Expr):
     plan: Plan
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Quantified(Expr):
     """``arg op ANY (plan)`` or ALL."""
 
@@ -264,7 +265,7 @@ class Quantified(Expr):
     every: bool
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Clock(Expr):
     """The start time of the transaction or statement.
 

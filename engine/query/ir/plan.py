@@ -10,12 +10,13 @@ paths and join methods are attributes that the optimizer sets, so logical and ph
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, fields, replace
+from dataclasses import fields, replace
 from itertools import chain
 from operator import attrgetter, is_
 from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Column, Expr, Node
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -23,7 +24,7 @@ Origin = tuple[int, int]
 """The OID of a table or view, and the number of one of its columns, from 1."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class OutputColumn:
     """Name, type and nullability of an output column. It has an origin if it only repeats a column of a relation."""
 
@@ -33,19 +34,19 @@ class OutputColumn:
     origin: Origin | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Plan(Node):
     """Base of all plan nodes."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class PointAccess:
     """The row with this primary key; `key` has one expression for each key column."""
 
     key: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SeekAccess:
     """The rows whose whole index key equals `key`."""
 
@@ -53,7 +54,7 @@ class SeekAccess:
     key: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ListAccess:
     """Index lookups for several complete keys. `index` is None for the primary key.
 
@@ -65,7 +66,7 @@ class ListAccess:
     lists: tuple[bool, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RangeAccess:
     """A forward or backward index range scan. `index` is None for the primary key.
 
@@ -86,7 +87,7 @@ class RangeAccess:
     nulls: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class HashAccess:
     """The rows whose columns equal expressions of outer relations: a hash table built once for the statement."""
 
@@ -94,7 +95,7 @@ class HashAccess:
     key: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SearchAccess:
     """At least the rows that match all probes of some branch. The scan's filters decide.
 
@@ -110,7 +111,7 @@ class SearchAccess:
 Access = PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess | SearchAccess
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Scan(Plan):
     """The rows of a table that pass `filters`, as relation `rel`. `access` is None for a full scan.
 
@@ -126,12 +127,12 @@ class Scan(Plan):
     keyed: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class OneRow(Plan):
     """One row without columns: what SELECT without FROM reads."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Derived(Plan):
     """The rows of a query as relation `rel`; `lateral`: they may depend on the relations before it."""
 
@@ -142,7 +143,7 @@ class Derived(Plan):
     lateral: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class CteScan(Plan):
     """The rows of common table expression number `cte` as relation `rel`.
 
@@ -157,7 +158,7 @@ class CteScan(Plan):
     table_rel: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class FunctionScan(Plan):
     """The zipped rows of set-returning functions as relation `rel`, numbered if `ordinality` is set.
 
@@ -176,7 +177,7 @@ class FunctionScan(Plan):
         return sum(self.widths) + self.ordinality
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ParamRows(Plan):
     """Relation `rel`: the rows in the parameter at `slot`. There are about `count`, and at most `most`."""
 
@@ -187,7 +188,7 @@ class ParamRows(Plan):
     slot: int
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class ProjectSet(Plan):
     """Set-returning functions in a select list, as relation `rel`. Each input row repeats for the longest result."""
 
@@ -196,7 +197,7 @@ class ProjectSet(Plan):
     calls: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Filter(Plan):
     """The rows of `child` for which all conditions are true."""
 
@@ -204,7 +205,7 @@ class Filter(Plan):
     conditions: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Join(Plan):
     """An inner, left or full join. The binder converts right joins to left joins.
 
@@ -222,7 +223,7 @@ class Join(Plan):
     left_rows: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SortKey:
     """One key of ORDER BY."""
 
@@ -231,7 +232,7 @@ class SortKey:
     nulls_first: bool
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class StateMachine:
     """The functions of an aggregate from CREATE AGGREGATE. `walk` does not enter it.
 
@@ -246,7 +247,7 @@ class StateMachine:
     final: Expr
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class AggregateCall:
     """One aggregate of an Aggregate node; `args` empty is count(*).
 
@@ -267,7 +268,7 @@ class AggregateCall:
     machine: StateMachine | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Aggregate(Plan):
     """Groups of `child`: relation `rel` with the keys first, then one column for each call; `scalar`: one group always.
 
@@ -282,7 +283,7 @@ class Aggregate(Plan):
     per_row: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class GroupingSets(Plan):
     """Grouping by several key sets. Relation `rel` has the keys, the calls and a mask of the ungrouped keys.
 
@@ -296,14 +297,14 @@ class GroupingSets(Plan):
     sets: tuple[tuple[int, ...], ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Gathered(Plan):
     """A stream that code generation has materialized for repeated scans."""
 
     child: Plan
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class FrameBound:
     """A frame bound. `kind` is ``unbounded``, ``offset`` or ``current``. `before` means PRECEDING."""
 
@@ -312,7 +313,7 @@ class FrameBound:
     offset: Expr | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class WindowFrame:
     """A window frame: its mode (ROWS, RANGE or GROUPS), its bounds and its EXCLUDE option."""
 
@@ -322,7 +323,7 @@ class WindowFrame:
     exclude: str = "no others"
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class WindowSpec:
     """Partition, order and frame of window functions; `frame` None is the default one."""
 
@@ -331,7 +332,7 @@ class WindowSpec:
     frame: WindowFrame | None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class WindowCall:
     """One window function: an aggregate (`aggregate` is its call), or one by name with arguments."""
 
@@ -342,7 +343,7 @@ class WindowCall:
     aggregate: AggregateCall | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Window(Plan):
     """The rows of `child` with one column for each window function, as relation `rel`."""
 
@@ -351,7 +352,7 @@ class Window(Plan):
     calls: tuple[WindowCall, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Project(Plan):
     """The output tuples of a stream. The first `visible` columns are the result, and the rest are sort keys."""
 
@@ -361,7 +362,7 @@ class Project(Plan):
     visible: int
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Values(Plan):
     """A VALUES list."""
 
@@ -369,7 +370,7 @@ class Values(Plan):
     columns: tuple[OutputColumn, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Distinct(Plan):
     """Each row once; `on` is the count of leading hidden key columns for DISTINCT ON, or None."""
 
@@ -377,7 +378,7 @@ class Distinct(Plan):
     on: tuple[int, ...] | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class OrderColumn:
     """A sort key by position among the output columns."""
 
@@ -387,7 +388,7 @@ class OrderColumn:
     nullable: bool
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Sort(Plan):
     """Rows in order. The child's rows are already ordered by the first `presorted` keys."""
 
@@ -396,7 +397,7 @@ class Sort(Plan):
     presorted: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Cut(Plan):
     """Rows without the hidden columns at their end."""
 
@@ -408,7 +409,7 @@ LOCK_STRENGTHS: Final = ("KEY SHARE", "SHARE", "NO KEY UPDATE", "UPDATE")
 """The strengths of row locks, the weakest first."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class RowLock:
     """A locking clause for one table.
 
@@ -426,7 +427,7 @@ class RowLock:
         return self.option == "SKIP LOCKED"
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Limit(Plan):
     """At most `limit` rows after the first `offset`. With `locks`, it locks each row that it counts."""
 
@@ -436,7 +437,7 @@ class Limit(Plan):
     locks: tuple[RowLock, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class LimitWithTies(Plan):
     """Like `Limit`, but includes further rows that tie with the last row on the sort columns `keys`."""
 
@@ -446,7 +447,7 @@ class LimitWithTies(Plan):
     keys: tuple[int, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class SetOperation(Plan):
     """UNION, INTERSECT or EXCEPT; `every` is ALL."""
 
@@ -457,7 +458,7 @@ class SetOperation(Plan):
     columns: tuple[OutputColumn, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class With(Plan):
     """Common table expressions, computed once each in order, and the query that uses them.
 
@@ -469,7 +470,7 @@ class With(Plan):
     table_rels: tuple[int | None, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Recursive(Plan):
     """WITH RECURSIVE: evaluates `base`, then repeats `step` until it produces no rows.
 
@@ -558,7 +559,7 @@ def walk(value: Any) -> Iterator[Any]:
             else:
                 todo += item[::-1]
     if len(found) > 1 and isinstance(value, Node):
-        object.__setattr__(value, "_below", found[1:])
+        value._below = found[1:]
     return iter(found)
 
 

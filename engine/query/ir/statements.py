@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, fields
 from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import OutputColumn, Plan
 from exdbsql.schema.model.table import Table, UniqueKey
 from exdbsql.schema.model.triggers import Event, Trigger
@@ -19,7 +20,7 @@ NEW_REL: Final = 2
 """The relations of a trigger's condition."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class BoundTriggers:
     """The triggers of a relation with their conditions, and the columns that each generated column reads."""
 
@@ -29,7 +30,7 @@ class BoundTriggers:
     generated_from: tuple[tuple[str, frozenset[str]], ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Firing:
     """The triggers that a change may fire.
 
@@ -45,7 +46,7 @@ class Firing:
     columns: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class CheckedRow:
     """The constraints that each new row of a table is tested against, over relation `row_rel`.
 
@@ -65,7 +66,7 @@ class CheckedRow:
         return self.table.id == 0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Returning:
     """The expressions of RETURNING.
 
@@ -77,7 +78,7 @@ class Returning:
     marks_updates: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class OnConflict:
     """ON CONFLICT: the arbiter keys (all if empty), and the new row and condition of DO UPDATE.
 
@@ -91,7 +92,7 @@ class OnConflict:
     condition: Expr | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Insert:
     """INSERT: `source` gives whole rows of the table."""
 
@@ -101,7 +102,7 @@ class Insert:
     returning: Returning | None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Update:
     """UPDATE: for each row of the stream `source`, `key` names the row of the table and `new_row` is its new content."""
 
@@ -114,7 +115,7 @@ class Update:
     returning: Returning | None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Delete:
     """DELETE: the rows of the table under `target_rel` in the stream `source`."""
 
@@ -126,7 +127,7 @@ class Delete:
     returning: Returning | None
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class MergeWhen:
     """One WHEN of MERGE: what to do (``update``, ``delete``, ``insert``, ``nothing``) if `condition` holds; `row` is the new row."""
 
@@ -136,7 +137,7 @@ class MergeWhen:
     row: tuple[Expr, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Merge:
     """MERGE: for each row of `source`, whose target row is NULL where none matches, the first WHEN that applies."""
 

@@ -9,10 +9,11 @@ A plan is reused for other values, so an index is preferred unless it is known t
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final, TypeAlias
 
 from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import (
     Access,
     Derived,
@@ -55,7 +56,7 @@ Rows: TypeAlias = dict[frozenset[int], float]
 """How many rows a side of a join gives, by the relations in it: estimated before access paths swallow its conditions."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Path:
     """A candidate access path.
 

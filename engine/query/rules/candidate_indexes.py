@@ -7,11 +7,12 @@ an index was defined.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.query.binder.index_matching import BoundIndex
 from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -21,7 +22,7 @@ _FEW_ROWS: Final = 1000
 _SHARE_OF_PARTIAL_INDEX: Final = 0.05
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class KeyPart:
     """One part of an index key, with its NULL position in a forward scan.
 
@@ -42,7 +43,7 @@ class KeyPart:
         return expr == self.expr
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Candidate:
     """An index that a scan can use. `name` is None for the primary key.
 

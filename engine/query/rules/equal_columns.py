@@ -7,11 +7,11 @@ class, so such classes are left unchanged.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from itertools import combinations
 from typing import TypeAlias
 
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Plan, provided_rels
 from exdbsql.schema.types.sql_types import BOOLEAN
 
@@ -19,7 +19,7 @@ Place: TypeAlias = tuple[int, int]
 """A column by its relation and its position there."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class Condition:
     """A join condition. A join needs one condition per `group`, and every condition whose group is None."""
 

@@ -22,6 +22,7 @@ from exdbsql.engine.query.ir.expressions import (
     IsNull,
     ParamList,
 )
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import RangeAccess, Scan, used_rels
 from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.rules.candidate_indexes import KeyPart
@@ -35,7 +36,7 @@ _BOUNDS: Final = frozenset(("<", "<=", ">", ">="))
 _SOME_VALUES: Final = 10.0
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class OneOf:
     """A condition that lists values: IN (...), = ANY (array), IN (SELECT ...)."""
 

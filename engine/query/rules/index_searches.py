@@ -7,12 +7,13 @@ one such search for each operand of an OR.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, Logical, conjuncts
+from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Scan, SearchAccess, used_rels, walk
 from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.library.similar_patterns import like_escape
@@ -31,7 +32,7 @@ _SAME_VALUE: Final = ("{0}", "map_array({0}, lambda e: e)")
 """The casts that change only the type."""
 
 
-@dataclass(frozen=True, slots=True)
+@immutable
 class IndexSearch:
     """A possible search, the conditions that it uses, and its first index."""
 
