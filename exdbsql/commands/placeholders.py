@@ -7,6 +7,8 @@ from exdbsql.schema.base.statements import defines_routine
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
 
 _AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit", "union", "intersect", "except", "on")
+_NESTING: Final = {"(": 1, "[": 1, ")": -1, "]": -1}
+_PARAMETER, _SYMBOL = TokenKind.PARAMETER, TokenKind.SYMBOL
 
 
 def with_casts(text: str, types: Sequence[str]) -> str:
@@ -27,7 +29,7 @@ def replace_placeholders(text: str, replacements: Mapping[int, str]) -> tuple[st
     tokens = [] if defines_routine(text) else list(scan(text))
     unnamed = set(_single_token_columns(tokens))
     for token in tokens:
-        if new := replacements.get(placeholder_number(token) - 1):
+        if token.kind is _PARAMETER and (new := replacements.get(placeholder_number(token) - 1)):
             new += ' AS "?column?"' if token.start in unnamed else ""  # a cast would name the column
             parts += [text[done : token.start], new]
             done, growth = token.end, growth + len(new) - len(token.value)
@@ -56,7 +58,8 @@ def _single_token_columns(tokens: Sequence[Token]) -> Iterator[int]:
     """The offsets of the tokens that are a whole item of the outermost SELECT or RETURNING list."""
     depth, start = 0, None
     for at, token in enumerate(tokens):
-        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
+        if token.kind is _SYMBOL and token.value in _NESTING:
+            depth += _NESTING[token.value]
         if depth:
             continue
         if token.is_word("select", "returning"):

@@ -16,7 +16,7 @@ from weakref import WeakValueDictionary
 from exdbsql.commands.binding import fast_binder
 from exdbsql.commands.cache_budget import CacheBudget
 from exdbsql.commands.catalog_update_syntax import read_catalog_update
-from exdbsql.commands.control import Control, parse_control
+from exdbsql.commands.control import Control, Release, RollbackTo, SetSavepoint, parse_control
 from exdbsql.commands.executemany import run_inserts
 from exdbsql.commands.procedures import plan_do, with_procedure
 from exdbsql.commands.roles import AccessText
@@ -63,6 +63,7 @@ LIMIT: Final = 1000
 _TYPE_ERRORS: Final = frozenset(
     {states.UNDEFINED_FUNCTION, states.DATATYPE_MISMATCH, states.WRONG_OBJECT_TYPE, "42725"}
 )
+_SAVEPOINTS: Final = (SetSavepoint, Release, RollbackTo)
 _IDLE_PATHS: Final = 256
 """Search paths whose plans are kept while no session uses them."""
 _ENTRY_BYTES: Final = 1000
@@ -390,6 +391,8 @@ class StatementCache:
             return known
         control = parse_control(sql)
         if control is not None:
+            if isinstance(control, _SAVEPOINTS) and not self._has_come_before(sql):  # ORMs number their savepoints
+                return control
             if not isinstance(control, AccessText):  # which may contain a password
                 self._keep(self._controls, sql, control)
             return control
@@ -474,16 +477,20 @@ class StatementCache:
         New texts come by the thousand, each once, and must not push out those that come again. A text is therefore
         kept when it has come twice.
         """
-        planned, once = self.find_shape(sql), self._once
-        if planned is None:
-            return None
-        if once.pop(hash(sql), False):
+        planned = self.find_shape(sql)
+        if planned is not None and self._has_come_before(sql):
             self._keep(self.planned, sql, planned, len(planned.literals))
-        else:
-            if len(once) >= LIMIT:
-                once.clear()
-            once[hash(sql)] = True
         return planned
+
+    def _has_come_before(self, sql: str) -> bool:
+        """Note a text, and return whether this is its second time."""
+        once, key = self._once, hash(sql)
+        if once.pop(key, False):
+            return True
+        if len(once) >= LIMIT:
+            once.clear()
+        once[key] = True
+        return False
 
     def _of(self, bound: Bound) -> PlannedStatement:
         base = self._bases.get(id(bound.statement))

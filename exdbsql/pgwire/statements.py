@@ -139,9 +139,8 @@ class ParsedStatement(Statement):
             self.text = self.text if self.word == "CALL" else without_arguments(self.text, unused)
         try:
             if declared:
-                casts = {
-                    n: f"(${n + 1}::{session.names.shown_sql(stored_type_sql(kind))})" for n, kind in declared.items()
-                }
+                names = {kind: session.names.shown_sql(stored_type_sql(kind)) for kind in set(declared.values())}
+                casts = {n: f"(${n + 1}::{names[kind]})" for n, kind in declared.items()}
                 self.text, self._shifts = replace_placeholders(self.text, casts)
             inferred = self._plan(session) if self.text else []
         except Error as error:

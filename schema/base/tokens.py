@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.escapes import decode_unicode_escapes
-from exdbsql.schema.base.identifiers import fold, name_of_token
+from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, fold, name_of_token
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import ProgrammingError
 
@@ -49,11 +49,11 @@ class Token(NamedTuple):
 
     def is_word(self, *words: str) -> bool:
         """Whether this is one of these keywords (in lower case), unquoted."""
-        return self.kind is TokenKind.WORD and self.value in words
+        return self.kind is _WORD and self.value in words
 
     def is_symbol(self, *symbols: str) -> bool:
         """Whether this is one of these symbols."""
-        return self.kind is TokenKind.SYMBOL and self.value in symbols
+        return self.kind is _SYMBOL and self.value in symbols
 
 
 STRING_CONTINUATION = r"[ \t\f]*+(?:--[^\n\r]*+)?[\n\r](?:\s|--[^\n\r]*+)*+"
@@ -66,7 +66,7 @@ _NAME_TAIL = r"(?:[A-Za-z0-9_$]++|[^\x00-\x7f\s])*+"
 _SHORT_NAME = r'"[\ !\#-~]{1,63}+"(?!")'
 _LEXICON = re.compile(
     rf"""(?: \s++ | --[^\r\n]*+ )*+ (?:
-      (?P<punctuation> [,()] | \.(?![0-9.]) )
+      (?P<punctuation> [,()] | \.(?![0-9.]) | :: )
     | (?P<name> {_SHORT_NAME} ) (?: \. (?P<member> {_SHORT_NAME} ) (?P<comma> , )?+ )?+
     | (?P<word> (?![eEbBxXnN]'|[uU]&['"]) {_LETTER}{_NAME_TAIL} )
     | (?P<number> 0[xXoObB]\w+ | (?:[0-9][0-9_]*(?:\.(?!\.)[0-9_]*)?|\.[0-9][0-9_]*)(?:[eE][+-]?[0-9]+)? )
@@ -118,7 +118,8 @@ def scan(text: str, start: int = 0) -> Iterator[Token]:
         elif kind == "name":  # quoted, and too short to be truncated
             yield _new(Token, (_QUOTED_NAME, raw[1:-1], start, position))
         elif kind == "word":
-            yield _new(Token, (_WORD, name_of_token(fold(raw)), start, position))
+            is_plain = len(raw) <= MAX_NAME_BYTES and raw.isascii()
+            yield _new(Token, (_WORD, raw.lower() if is_plain else name_of_token(fold(raw)), start, position))
         elif kind in _PLAIN_KINDS:
             yield _new(Token, (_PLAIN_KINDS[kind], raw, start, position))
         elif kind == "comment":

@@ -32,4 +32,4 @@ def compile_filters(
     body = [*lines, f"return len([1 for row in rows {tests}])"]
     if module.numeric:
         body = ["with localcontext(NUMERIC_CONTEXT):", *indented(body)]
-    return module.function("count", ["def count(rows, p):", *indented(body)])
+    return module.common_function("count", ["def count(rows, p):", *indented(body)])

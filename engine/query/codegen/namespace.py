@@ -16,11 +16,12 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.generated_code import define
+from exdbsql.engine.mvcc.generated_code import define, define_cached
 from exdbsql.engine.query.runtime import ALL_NAMES
 from exdbsql.schema.base.overrides import with_overrides
 from exdbsql.schema.base.recursion import too_complex
 
+_SHORT_SOURCE: Final = 500
 _ALLOCATED: Final = re.compile(r"\b(_\d+)\b")
 _FIXED_WORD: Final = re.compile(r"(?<![.\w])[A-Za-z]\w*")
 _TEMPLATE_TOKEN: Final = re.compile(r"""(b?'(?:[^'\\]|\\.)*'|b?"(?:[^"\\]|\\.)*")|(?<![.\w])[^\W\d]\w*""")
@@ -85,8 +86,17 @@ class Namespace:
 
     def function(self, name: str, lines: Sequence[str], **fixed: Any) -> Callable[..., Any]:
         """Compile `lines`, which define the function `name`; `fixed` are further globals."""
+        return self._define(define, name, lines, fixed)
+
+    def common_function(self, name: str, lines: Sequence[str]) -> Callable[..., Any]:
+        """Like `function`, for source that many statements have in common. Short source is compiled once."""
+        return self._define(define_cached if sum(map(len, lines)) <= _SHORT_SOURCE else define, name, lines, {})
+
+    def _define(
+        self, make: Callable[..., Callable[..., Any]], name: str, lines: Sequence[str], fixed: dict[str, Any]
+    ) -> Callable[..., Any]:
         try:
-            return define(name, lines, with_overrides({**ALL_NAMES, **fixed, **self._globals}))
+            return make(name, lines, with_overrides({**ALL_NAMES, **fixed, **self._globals}))
         except (MemoryError, SyntaxError) as error:
             if isinstance(error, SyntaxError) and "too many" not in str(error):
                 raise

@@ -537,6 +537,8 @@ def walk(value: Any) -> Iterator[Any]:
     Planning asks many questions about the same small trees, so their nodes are listed once. A large tree is visited
     on demand.
     """
+    if type(value) in _LEAVES:
+        return iter((value,))
     found: list[Any] = []
     todo = [value]
     while todo:

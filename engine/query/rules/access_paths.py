@@ -43,9 +43,8 @@ SOME_ROWS: Final = 1000
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Choose the access path of every scan."""
-    rows = rows_of_join_sides(plan, statistics)
-
-    plan = map_plans(plan, lambda node: _index_join(node, rows, statistics) if isinstance(node, Join) else node)
+    if rows := rows_of_join_sides(plan, statistics):
+        plan = map_plans(plan, lambda node: _index_join(node, rows, statistics) if isinstance(node, Join) else node)
     found: Plan = map_plans(
         plan, lambda node: choose(node, statistics) if isinstance(node, Scan) and node.access is None else node
     )

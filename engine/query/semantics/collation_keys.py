@@ -36,7 +36,7 @@ _HYPOTHETICAL_SETS: Final = ("rank", "dense_rank", "percent_rank", "cume_dist")
 def collate_statement(context: StatementContext, body: T, ctes: tuple[tuple[int, p.Plan | Change], ...] = ()) -> T:
     """Apply collations to a plan or a change. `ctes` are the common table expressions that it does not contain."""
     parts = body, *(part for _, part in ctes)
-    nodes = list(p.walk(tuple(map(as_tuple, parts))))
+    nodes = [node for part in parts for node in p.walk(as_tuple(part))]
     tables = {node.rel: context.dictionary.table(node.table) for node in nodes if isinstance(node, p.Scan)}
     for part in parts:
         if isinstance(part, Change):

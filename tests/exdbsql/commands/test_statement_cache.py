@@ -68,3 +68,11 @@ def test_sessions_share_plans_only_within_a_time_zone(database, monkeypatch):
     query = "SELECT extract(epoch FROM '1970-01-02'::timestamptz) / 3600"
     assert [one.execute(query).fetchone()[0] for one in (first, second, other)] == [15, 15, 23]
     assert len(compiled) == 2
+
+
+def test_savepoint_statements_are_kept_only_when_they_repeat(database):
+    for name in ("once", "again", "again"):
+        for command in ("SAVEPOINT", "ROLLBACK TO", "RELEASE"):
+            database.statements.prepare(f"{command} {name}")
+    kept = {text for text in database.statements._controls if text.endswith(("once", "again"))}
+    assert kept == {"SAVEPOINT again", "ROLLBACK TO again", "RELEASE again"}
