@@ -49,8 +49,11 @@ class Reads:
         c = self.core
         return all(node_id == c.id or self.understands(node_id) for node_id in c.configuration.ids())
 
-    def begin(self, token: object, now_ms: int | None = None) -> None:
-        """Begin a read. It may rely on a lease only if the present time is given."""
+    def begin(self, token: object, now_ms: int | None = None) -> bool:
+        """Begin a read. It may rely on a lease only if the present time is given.
+
+        Return whether it needs a turn of the host. Otherwise the turn that applies its index finishes it.
+        """
         c = self.core
         index = c.read_index()
         if now_ms is None or not c.lease.is_valid(now_ms):
@@ -61,6 +64,8 @@ class Reads:
         else:
             self._unapplied.append((index, token))
             self.is_busy = True
+            return False
+        return True
 
     def ask(self) -> None:
         """Send a request in this turn."""

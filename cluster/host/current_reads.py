@@ -66,8 +66,9 @@ class CurrentReads:
         if refusal is not None:
             settle(refusal)
             return
-        if self._core.reads.is_supported():
-            self._replica.begin_read(settle, int(clock_s() * 1000) if by_lease else None)
+        now_ms = int(clock_s() * 1000) if by_lease else None
+        if (now_ms is not None and self._core.lease.is_valid(now_ms)) or self._core.reads.is_supported():
+            self._replica.begin_read(settle, now_ms)
         else:
             self._unmarked.append(settle)
             self._mark()

@@ -324,14 +324,13 @@ class Listener:
         self._request_queue.put(item)
 
     def run_or_put(self, request: Request) -> None:
-        """Run a brief request at once if the caller is `in_loop`. Otherwise queue it."""
+        """Run a brief request at once if the caller is `in_loop`, or else queue it. It schedules the run that it needs."""
         if self.in_loop:
             self._is_in_request = True  # a destructor may make the next request in the middle of this one
             try:
                 carry_out(request)
             finally:
                 self._is_in_request = False
-            self._request_queue.wake()
         else:
             self._request_queue.put(request)
 

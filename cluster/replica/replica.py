@@ -278,8 +278,8 @@ class Replica:
 
     def begin_read(self, token: object, now_ms: int | None = None) -> None:
         """The same without an entry: after a later `ready()`, `core.reads.finished` has the token (R12)."""
-        self._dirty = True
-        self.core.reads.begin(token, now_ms)
+        if self.core.reads.begin(token, now_ms):
+            self._dirty = True
 
     def _submit(self, kind: int, data: bytes) -> int:
         self._check_may_submit()

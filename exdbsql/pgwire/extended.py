@@ -183,15 +183,15 @@ class ExtendedProtocol:
                 return self._executor.offload_statement(partial(from_sql, session, prepared))
             statement = prepared.statement
         if session.consistency.catches_up:
-            self._catch_up(statement.text)
+            self._catch_up(statement.text, is_planned=statement.plan is not None)
         return statement
 
-    def _catch_up(self, sql: str) -> None:
+    def _catch_up(self, sql: str, *, is_planned: bool = False) -> None:
         """Make the node current before a message uses definitions. The next statement then need not."""
         consistency = self._session.consistency
         if consistency.is_ahead or consistency.is_current_by_lease():
             consistency.is_ahead = True
-        elif uses_definitions(sql):
+        elif is_planned or uses_definitions(sql):
             consistency.catch_up()
             consistency.is_ahead = True
 

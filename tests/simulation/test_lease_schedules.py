@@ -162,6 +162,25 @@ def test_holders_acknowledge_a_commit_index_with_the_next_heartbeat():
     assert cluster.core(0).leading.progress[1].commit == cluster.core(0).commit
 
 
+def test_a_read_behind_an_uncommitted_entry_needs_no_turn_before_the_commit():
+    cluster = Cluster()
+    assert cluster.read(1) and cluster.read(2)
+    reader, reads = cluster.nodes[1], cluster.core(1).reads
+    reads.finished.clear()
+    cluster.absent = {2}
+    cluster.core(0).leading.append(0, b"")
+    cluster.collect(0)
+    cluster.settle()
+    reader.begin_read("waits", cluster.now)
+    assert not reader.has_ready() and not reads.finished
+    cluster.wait(2 * LEASE_MS)
+    assert reads.finished == ["waits"]
+    for now in (cluster.now, None):
+        reader.begin_read("needs a turn", now)
+        assert reader.has_ready()
+        cluster.collect(1)
+
+
 def test_a_cluster_without_readers_pays_nothing():
     cluster = Cluster()
     assert cluster.read(0) and cluster.read(1)

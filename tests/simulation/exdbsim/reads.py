@@ -137,7 +137,8 @@ class Leases(World):
                 token = self.now, core.cluster, self._newest[core.cluster]
                 self._waiting[node.id].add(token)
                 node.replica.begin_read(token, now_ms)
-                self.turn(node)
+                if node.replica.has_ready():
+                    self.turn(node)
         self.at(self.rng.randrange(1, 30), lambda: self.read(readers))
 
     def turn(self, node: SimNode) -> None:
