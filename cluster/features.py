@@ -30,6 +30,9 @@ CURRENT_READS: Final = 2
 LEVEL_2_DDL: Final = 2
 """DDL and definitions that a node of level 1 rejects or applies differently."""
 
+COLUMN_BATCHES: Final = 2
+"""Snapshots that store rows by column."""
+
 SUPPORTED_LEVEL: Final = 2
 """The highest level of this version. A level includes all lower ones."""
 

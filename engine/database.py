@@ -290,9 +290,9 @@ class Database(EngineState):
             self.head = (self.head[0], position)
             return change()
 
-    def export_replicated(self, max_rows: int = 0, max_bytes: int = 0) -> Iterator[bytes]:
+    def export_replicated(self, max_rows: int = 0, max_bytes: int = 0, by_column: bool = False) -> Iterator[bytes]:
         """The replicated state as chunks; :func:`exdbsql.engine.replication.replicated_state.export_replicated`."""
-        return replicated_state.export_replicated(self, max_rows, max_bytes)
+        return replicated_state.export_replicated(self, max_rows, max_bytes, by_column)
 
     def import_replicated(self, chunks: Iterable[bytes], committed: Iterable[PreparedCommit] = ()) -> None:
         """Take over another node's replicated state;

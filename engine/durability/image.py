@@ -4,6 +4,7 @@
 
     ["head", format, position, dictionary]                           the dictionary only where the image is of all tables
     ["rows", table id, keys or None if rows tell them, rows]      any number
+    ["rows", table id, BY_COLUMN, batches]                           the same, by column
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
     ["vector", table id, vector, floor]                              of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
@@ -24,11 +25,12 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Block
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import OperationalError, ProtocolError
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
+from exdbsql.schema.types.column_batches import suits_columns
 from exdbsql.schema.types.column_decoding import unpack_chunk
 
 if TYPE_CHECKING:
@@ -44,8 +46,13 @@ OWN: Final = frozenset({TableKind.LOCAL, TableKind.DISTRIBUTED})
 _Numbered = tuple[TableStore, list[tuple[int, Block]], dict[int, int], dict[int, int]]
 
 
-def image(database: "Database", kinds: Collection[TableKind] = ALL) -> Generator[bytes, None, None]:
-    """Capture the tables of these kinds under the commit lock. The chunks may be consumed later."""
+def image(
+    database: "Database", kinds: Collection[TableKind] = ALL, *, by_column: bool = False
+) -> Generator[bytes, None, None]:
+    """Capture the tables of these kinds under the commit lock. The chunks may be consumed later.
+
+    With `by_column`, large tables are stored as :mod:`exdbsql.schema.types.column_batches` describes.
+    """
     database.exchange.complete_installation()
     transaction = database.begin(read_only=True)
     stores = [store for store in database.tables.values() if store.kind in kinds]
@@ -57,7 +64,7 @@ def image(database: "Database", kinds: Collection[TableKind] = ALL) -> Generator
     definitions = dictionary_to_wire(database.dictionary) if kinds == ALL else None
     head = pack(["head", FORMAT, transaction.position, definitions])
     sequences = database.sequences.as_kept() if kinds == ALL else []
-    chunks = _chunks(transaction, head, stores, numbered, sequences)
+    chunks = _chunks(transaction, head, stores, numbered, sequences, by_column)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
     return chunks
 
@@ -68,13 +75,16 @@ def _chunks(
     stores: Iterable[TableStore],
     numbered: Iterable[_Numbered],
     sequences: list[tuple[int, int]],
+    by_column: bool,
 ) -> Generator[bytes, None, None]:
     try:
         yield b""
         yield head
         sent = 0
         for store in stores:
-            for chunk, rows in row_chunks(transaction, store, min(ROWS, rows_per_chunk(store.definition)), BYTES):
+            has_columns = by_column and suits_columns(len(store.rows), len(store.definition.columns))
+            max_rows = min(ROWS, rows_per_chunk(store.definition, has_columns))
+            for chunk, rows in row_chunks(transaction, store, max_rows, BYTES, has_columns):
                 sent += rows
                 yield chunk
         for store, blocks, vector, floor in numbered:
@@ -113,7 +123,7 @@ def load(database: "Database", chunks: Iterable[bytes]) -> None:
             else:
                 _LOADERS[kind](database, *parts)
         raise ValueError("its end is missing")
-    except (KeyError, TypeError, ValueError, IndexError, AttributeError) as problem:
+    except (KeyError, TypeError, ValueError, IndexError, AttributeError, ProtocolError) as problem:
         raise OperationalError(
             f"a checkpoint cannot be read: {problem or type(problem).__name__}", sqlstate=DATA_CORRUPTED
         ) from problem
@@ -133,8 +143,7 @@ def _load_rows(database: "Database", gathering: Gathering, table_id: int, keys: 
     if keys is None:
         assert store.key_of is not None
         keys = list(map(store.key_of, rows))
-    gathering.add(store, keys, rows)
-    return len(rows)
+    return gathering.add(store, keys, rows)
 
 
 def _load_dots(database: "Database", table_id: int, keyed: Any) -> None:

@@ -21,7 +21,7 @@ from exdbsql.engine.txn.foreign_key_checks import Written
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet, key_from_wire, rows_by_key
 from exdbsql.schema.base.steps import run_steps
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import OperationalError, ProtocolError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 
@@ -62,7 +62,7 @@ class Replay:
                     self._gathering.publish()
                 self._kinds[kind](*parts)
             self._gathering.publish()
-        except (KeyError, TypeError, ValueError, IndexError) as problem:
+        except (KeyError, TypeError, ValueError, IndexError, ProtocolError) as problem:
             raise OperationalError(
                 f"cannot apply a log record: {type(problem).__name__} {problem}", sqlstate=DATA_CORRUPTED
             ) from problem

@@ -108,7 +108,7 @@ class Storage:
     def _attach(self) -> None:
         """From now on changes are written."""
         engine = self.engine
-        engine.redo = Redo(engine, self._log)
+        engine.redo = Redo(engine, self._log, by_column=True)
         engine.sequences.keep = self._keep_sequence
 
     def _keep_sequence(self, sequence_id: int, upcoming: int) -> None:
@@ -166,7 +166,7 @@ class Storage:
     def _content(self) -> Content:
         with self.engine.commit_lock:
             file = self._log.begin_segment()
-            records = image(self.engine)
+            records = image(self.engine, by_column=True)
         return file, pack([self.schema]), records
 
     # ---- the end ----

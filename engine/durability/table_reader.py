@@ -16,6 +16,7 @@ from exdbsql.engine.txn.index_scan import RemovedEntries
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.codec import pack
+from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.value_size import rows_fit
 
@@ -28,11 +29,13 @@ _Batch = tuple[list[Key] | None, list[Row]]
 
 _CHUNK_COST: Final = 4000
 """In units of one integer column. It is about half a millisecond."""
+_COLUMN_SPEEDUP: Final = 3
 
 
-def rows_per_chunk(table: Table) -> int:
+def rows_per_chunk(table: Table, by_column: bool = False) -> int:
     """Return how many rows are encoded in a short step."""
-    return max(_CHUNK_COST // (3 + sum(_cost(column.type) for column in table.columns)), 1)
+    budget = _CHUNK_COST * (_COLUMN_SPEEDUP if by_column else 1)
+    return max(budget // (3 + sum(_cost(column.type) for column in table.columns)), 1)
 
 
 def _cost(kind: SqlType) -> int:
@@ -42,7 +45,7 @@ def _cost(kind: SqlType) -> int:
 
 
 def row_chunks(
-    transaction: Transaction, store: TableStore, max_rows: int, max_bytes: int
+    transaction: Transaction, store: TableStore, max_rows: int, max_bytes: int, by_column: bool = False
 ) -> Iterator[tuple[bytes, int]]:
     """Yield the "rows" chunks of an image, each with its number of rows. The transaction has written nothing."""
     if store.primary is not None and len(store.rows) > LISTED_ROWS:
@@ -51,7 +54,7 @@ def row_chunks(
         batches = _by_key_list(transaction.snapshot, store, max_rows)
     for keys, rows in batches:
         if rows:
-            yield from _packed(store.definition.id, keys if store.primary is None else None, rows, max_bytes)
+            yield from _packed(store.definition.id, keys if store.primary is None else None, rows, max_bytes, by_column)
 
 
 def _by_index(snapshot: int, index: Index, size: int) -> Iterator[_Batch]:
@@ -105,10 +108,13 @@ def _visible(snapshot: int, store: TableStore, keys: list[Key]) -> _Batch:
     return keys, [row for row in rows if row is not None]
 
 
-def _packed(table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int) -> Iterator[tuple[bytes, int]]:
+def _packed(
+    table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int, by_column: bool
+) -> Iterator[tuple[bytes, int]]:
     if len(rows) == 1 or rows_fit(rows, max_bytes):
-        yield pack(["rows", table_id, keys, rows]), len(rows)
+        content = (BY_COLUMN, pack_batches(keys, rows)) if by_column else (keys, rows)
+        yield pack(["rows", table_id, *content]), len(rows)
         return
     middle = len(rows) // 2
     for half in (slice(middle), slice(middle, None)):
-        yield from _packed(table_id, None if keys is None else keys[half], rows[half], max_bytes)
+        yield from _packed(table_id, None if keys is None else keys[half], rows[half], max_bytes, by_column)

@@ -16,7 +16,8 @@ logged as its result (:mod:`exdbsql.engine.txn.resolved_ddl`). Each record is on
     ["settled", position, operation]                            the end of a prepared exchange
 
 `position` is the replicated log position that precedes the change. A change is ``[table id, keys, rows]``, with None
-for a deleted row.
+for a deleted row. In the "rows" record of a standalone database without dots, a large change without deletions is
+``[table id, BY_COLUMN, batches]`` (:mod:`exdbsql.schema.types.column_batches`).
 
 Temporary tables are not logged. On a cluster node, replicated tables are stored by the replicated log instead.
 """
@@ -29,6 +30,7 @@ from exdbsql.engine.mvcc.version_vectors import Dot, Dots, StoreDots, merged
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack
+from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
 from exdbsql.schema.types.long_arrays import unpack_changes
 
 if TYPE_CHECKING:
@@ -55,7 +57,8 @@ class Redo:
         sequences_end: the offset that must be synced before a sequence value is returned.
     """
 
-    def __init__(self, database: LoggedDatabase, log: WriteAheadLog) -> None:
+    def __init__(self, database: LoggedDatabase, log: WriteAheadLog, *, by_column: bool = False) -> None:
+        self._by_column = by_column
         self._database = database
         self._log = log
         self.written = 0
@@ -88,7 +91,8 @@ class Redo:
                 [store.definition.id, _pairs(vector), _pairs(floor), list(gone)]
                 for store, vector, floor, gone in merges
             ]
-            self._write(["rows", position, changes_to_wire(kept), _dots(dots), more])
+            by_column = self._by_column and not (merges or any(keyed for _, keyed in dots))
+            self._write(["rows", position, changes_to_wire(kept, by_column), _dots(dots), more])
         return True
 
     def definitions(self, resolved: bytes, changes: LoggedChanges, dots: Sequence[StoreDots]) -> bool:
@@ -142,9 +146,14 @@ def _pairs(mapping: Mapping[int, int]) -> list[tuple[int, int]]:
     return list(mapping.items())
 
 
-def changes_to_wire(changes: LoggedChanges) -> list[Any]:
+def changes_to_wire(changes: LoggedChanges, by_column: bool = False) -> list[Any]:
     """Changes as the records have them."""
-    return [[store.definition.id, list(writes), list(writes.values())] for store, writes in changes]
+    return [
+        [store.definition.id, BY_COLUMN, pack_batches(writes if store.key_of is None else None, writes.values())]
+        if by_column and suits_columns(len(writes), len(store.definition.columns)) and all(writes.values())
+        else [store.definition.id, list(writes), list(writes.values())]
+        for store, writes in changes
+    ]
 
 
 def _dots(dots: Sequence[StoreDots]) -> list[Any]:

@@ -19,11 +19,12 @@ from operator import itemgetter
 from typing import Any, Final
 from uuid import UUID
 
-from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.gc_tuning import untrack, untrack_each
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.gc_untracking import untrack_source
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.column_batches import Column, plain_objects, unpack_batch
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.document_sharing import DocumentSharing, exact_key
@@ -89,9 +90,15 @@ def shared_positions(table: Table) -> list[int]:
 
 
 class _Pool:
-    __slots__ = ("counted", "credit", "name", "position", "values")
+    __slots__ = ("counted", "credit", "name", "position", "share_column", "values")
 
-    def __init__(self, position: int) -> None:
+    def __init__(self, position: int, rule: tuple[str, str]) -> None:
+        condition, key = (part.format(v="v") for part in rule)
+        source = [
+            "def share_column(pool, column):",
+            f"    return [pool({key}, v) if {condition} else v for v in column]",
+        ]
+        self.share_column = define_cached("share_column", source, dict(_NAMES))
         self.position, self.name = position, f"pool{position}"
         self.values: dict[Any, Any] = {}
         self.credit, self.counted = _CREDIT, 0
@@ -116,6 +123,7 @@ class Sharing:
         self._has_objects = self._is_compiled = False
         self._pools: list[_Pool] = []
         self._documents: dict[int, DocumentSharing] = {}
+        self._object_positions: list[int] = []
 
     def note_size(self, rows: int) -> None:
         """Record the number of the table's rows, which limits the pools."""
@@ -136,6 +144,41 @@ class Sharing:
             one = self.one
             shared += batch if one is None else map(one, batch)
         return shared
+
+    def unpack(self, batch: bytes) -> tuple[Column | None, list[Row]]:
+        """Return the keys and the shared rows of a batch (:mod:`exdbsql.schema.types.column_batches`).
+
+        It does the work of `many` column by column. Invalid data raises ProtocolError.
+        """
+        if not self._is_compiled:
+            self._compile()
+        compact = {at: one.objects for at, one in self._documents.items() if self._scope.get(f"pool{at}") is None}
+        keys, columns = unpack_batch(batch, [compact.get(at, plain_objects) for at in range(len(self._table.columns))])
+        self._examine_columns(columns)
+        for pool in self._pools:
+            if (find := self._scope[pool.name]) is not None:
+                columns[pool.position] = pool.share_column(find, columns[pool.position])
+        for at, documents in self._documents.items():
+            if loose := [one for one in columns[at] if type(one) is Jsonb and one._layout is None]:
+                documents.compact_objects(loose)
+                for document in loose:
+                    if document._layout is None:
+                        documents.compact(document)
+        rows = list(zip(*columns, strict=True))
+        for at in self._object_positions:
+            untrack_each(columns[at])
+        if self._has_objects:
+            untrack_each(rows)
+        return keys, rows
+
+    def _examine_columns(self, columns: list[Column]) -> None:
+        samples = [column[-self._passed % SAMPLE_EVERY :: SAMPLE_EVERY] for column in columns]
+        for at in self._documents:  # a compact document has no key
+            samples[at] = [Jsonb.of_root(one.root) if type(one) is Jsonb else one for one in samples[at]]
+        self._rows += len(columns[0])
+        self._passed += len(columns[0])
+        for row in zip(*samples, strict=True):
+            self.examine(row)
 
     def is_wanted(self, rows: Collection[Row]) -> bool:
         """Whether rows are worth a call of `many`. They may have been through it already."""
@@ -194,7 +237,7 @@ class Sharing:
         for at, column in enumerate(table.columns):
             value = f"c{at}"
             if column.name not in unique and (rule := _rule(column.type)) is not None:
-                pools.append(pool := _Pool(at))
+                pools.append(pool := _Pool(at, rule))
                 scope[pool.name] = None
                 condition, key = (part.format(v=value) for part in rule)
                 keys.append(f"{key} if {condition} else None,")
@@ -216,6 +259,7 @@ class Sharing:
         share = define_cached("share", ["def share(row):", *indented(body)], scope)
         lines = ["def keys_of(row):", f"    ({values}) = row", f"    return ({' '.join(keys)})"]
         keys_of, has_objects = define_cached("keys_of", lines, scope), bool(hiding)
+        self._object_positions = [at for at, column in enumerate(table.columns) if _holds_objects(column.type)]
         # No call separates these assignments, so two threads that compile do not mix their results.
         self._scope, self._share, self._keys_of, self._pools = scope, share, keys_of, pools
         self._has_objects, self._documents, self._is_compiled = has_objects, documents, True

@@ -52,7 +52,7 @@ from exdbsql.engine.mvcc.versions import (
     wants_thinning,
 )
 from exdbsql.schema.base.allocator import release_when_quiet
-from exdbsql.schema.errors import InternalError
+from exdbsql.schema.errors import InternalError, ProtocolError
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Table, TableKind, UniqueKey
 from exdbsql.schema.types.nested_types import structure_to_wire
@@ -230,6 +230,15 @@ class TableStore:
         self.adopt_rows(rows, self._size(rows.values()))
         if self.primary is not None:
             self.primary.rebuild()
+
+    def unpack(self, batch: bytes) -> tuple[Iterable[Key], list[Row]]:
+        """Return the keys and rows of a batch that is stored by column. Invalid data raises ProtocolError."""
+        keys, rows = self.sharing.unpack(batch)
+        if self.key_of is not None:
+            return map(self.key_of, rows), rows
+        if keys is None:
+            raise ProtocolError(f"a batch of rows lacks the row ids of table {self.name}")
+        return keys, rows
 
     def adopt_rows(self, rows: dict[Key, Row], size: int, disposal: Disposal | None = None) -> None:
         """Like `load`, but the caller also builds the primary index. `disposal` is that of the rows' other owner."""

@@ -5,6 +5,7 @@ The history lets the new node certify like the others at once (R2). The chunks h
 
     ["head", format, position, dictionary]
     ["rows", table id, keys or None if rows tell them, rows]      any number
+    ["rows", table id, BY_COLUMN, batches]                           the same by column, from feature level 2 on
     ["memory", [[position, origin node, table id, keys], ...]]       any number, in order of positions
     ["sequences", [[id, next value], ...]]
     ["sequence versions", [[id, version, distance], ...]]            from feature level 2 on
@@ -30,6 +31,7 @@ from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import is_identical, pack, unpack
+from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
 from exdbsql.schema.types.column_decoding import unpack_chunk
 
 if TYPE_CHECKING:
@@ -42,11 +44,14 @@ KEYS_PER_ROW: Final = 10
 """So many keys of certification's memory count as one row where a chunk is bounded by its rows."""
 
 
-def export_replicated(database: "EngineState", max_rows: int = 0, max_bytes: int = 0) -> Iterator[bytes]:
+def export_replicated(
+    database: "EngineState", max_rows: int = 0, max_bytes: int = 0, by_column: bool = False
+) -> Iterator[bytes]:
     """The replicated state at the position applied when this is called, as chunks.
 
     Args:
         max_rows, max_bytes: bounds of one chunk; 0 for none. A single row larger than `max_bytes` travels alone.
+        by_column: whether large tables are stored by column, which requires feature level 2.
     """
     with database.commit_lock:
         transaction = database.begin(read_only=True)
@@ -56,7 +61,8 @@ def export_replicated(database: "EngineState", max_rows: int = 0, max_bytes: int
             "sequences": sorted(database.sequences.upcoming.items()),
             "sequence versions": database.sequences.versions(),
         }
-    chunks = _chunks(transaction, dictionary, tables, memory, sequences, max_rows or ROWS_PER_CHUNK, max_bytes)
+    max_rows = max_rows or ROWS_PER_CHUNK
+    chunks = _chunks(transaction, dictionary, tables, memory, sequences, max_rows, max_bytes, by_column)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
     return chunks
 
@@ -69,6 +75,7 @@ def _chunks(
     sequences: Mapping[str, object],
     max_rows: int,
     max_bytes: int,
+    by_column: bool,
 ) -> Iterator[bytes]:
     try:
         yield b""
@@ -80,7 +87,7 @@ def _chunks(
             if store is live[-1]:
                 transaction.end()  # each commit keeps versions for it
             sent += len(rows)
-            yield from table_chunks(store, rows, max_rows, max_bytes)
+            yield from table_chunks(store, rows, max_rows, max_bytes, by_column)
         yield from (pack([kind, content]) for kind, content in sequences.items() if content)
         for entries in _memory_batches(memory, {id(store.touched) for store in live}, KEYS_PER_ROW * max_rows):
             yield from _memory_chunks(entries, max_bytes)
@@ -89,22 +96,28 @@ def _chunks(
         transaction.end()
 
 
-def table_chunks(store: TableStore, rows: Mapping[Key, Row], max_rows: int, max_bytes: int) -> Iterator[bytes]:
+def table_chunks(
+    store: TableStore, rows: Mapping[Key, Row], max_rows: int, max_bytes: int, by_column: bool = False
+) -> Iterator[bytes]:
     """These rows of a table, which nobody changes meanwhile, as chunks within the bounds; 0 bytes: any size."""
+    by_column = by_column and suits_columns(min(len(rows), max_rows), len(store.definition.columns))
     keys, values = iter(rows), iter(rows.values())
     while batch := list(islice(values, max_rows)):
         row_ids = None if store.key_of is not None else list(islice(keys, max_rows))
-        yield from _row_chunks(store.definition.id, row_ids, batch, max_bytes)
+        yield from _row_chunks(store.definition.id, row_ids, batch, max_bytes, by_column)
 
 
-def _row_chunks(table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int) -> Iterator[bytes]:
-    chunk = pack(["rows", table_id, keys, rows])
+def _row_chunks(
+    table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int, by_column: bool
+) -> Iterator[bytes]:
+    content = (BY_COLUMN, pack_batches(keys, rows)) if by_column else (keys, rows)
+    chunk = pack(["rows", table_id, *content])
     if not max_bytes or len(chunk) <= max_bytes or len(rows) == 1:
         yield chunk
         return
     middle = len(rows) // 2
     for half in (slice(middle), slice(middle, None)):
-        yield from _row_chunks(table_id, None if keys is None else keys[half], rows[half], max_bytes)
+        yield from _row_chunks(table_id, None if keys is None else keys[half], rows[half], max_bytes, by_column)
 
 
 def _memory_chunks(entries: list[Any], max_bytes: int) -> Iterator[bytes]:
@@ -250,10 +263,14 @@ def _read_rows(arrived: _Arrived, parts: list[Any]) -> None:
     table = arrived.dictionary.table_by_id(table_id)
     if table is None:
         raise ProtocolError(f"the snapshot has rows of a table {table_id} that its dictionary lacks")
-    if set(map(type, rows)) - {tuple} or set(map(len, rows)) - {len(table.columns)}:
-        raise ProtocolError(f"the snapshot has rows of another shape for table {table.name}")
     # The table may not exist yet. An empty stand-in supplies its keys and its pools of values.
     store = arrived.stores.get(table_id) or arrived.stores.setdefault(table_id, TableStore(table, 0))
+    if keys == BY_COLUMN:
+        for batch in rows:
+            arrived.rows.setdefault(table_id, {}).update(zip(*store.unpack(batch), strict=True))
+        return
+    if set(map(type, rows)) - {tuple} or set(map(len, rows)) - {len(table.columns)}:
+        raise ProtocolError(f"the snapshot has rows of another shape for table {table.name}")
     rows = store.sharing.many(rows)
     if keys is None:
         if store.key_of is None:

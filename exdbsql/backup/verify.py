@@ -20,6 +20,7 @@ from exdbsql.schema.errors import Error, OperationalError, ProtocolError
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, UNDEFINED_FILE
 from exdbsql.schema.types.codec import unpack_tuples
+from exdbsql.schema.types.column_batches import count_rows
 
 
 @dataclass(slots=True)
@@ -147,7 +148,7 @@ def _check_records(reader: LogReader) -> Any:
         records = map(unpack_tuples, reader.checkpoint())
         head, rows, last = next(records, None), 0, None
         for last in records:
-            rows += len(last[3]) if last[0] == "rows" else 0
+            rows += count_rows(*last[2:]) if last[0] == "rows" else 0
         if last != ("end", rows):
             raise reader.incomplete_checkpoint()
     with _decoding(reader.folder):

@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
+from exdbsql.cluster.features import COLUMN_BATCHES
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builder, Builds
@@ -100,6 +101,7 @@ class ReplicatedStateMachine:
         with self._engine.commit_lock:
             index_rules.use_level(self._engine, level)
             self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
+            self._by_column = level >= COLUMN_BATCHES
 
     def bound_chunks(self, max_rows: int, max_bytes: int) -> None:
         """Set the size limits of a snapshot chunk. 0 bytes selects the default."""
@@ -212,7 +214,7 @@ class ReplicatedStateMachine:
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""
         beside = itertools.chain(self._parts.chunks(), self.named.chunks(), (self._local_write_tokens.chunk(),))
-        return itertools.chain(beside, self._engine.export_replicated(self._max_rows, self._max_bytes))
+        return itertools.chain(beside, self._engine.export_replicated(self._max_rows, self._max_bytes, self._by_column))
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the replicated state by a snapshot's; on an error nothing changed."""

@@ -23,6 +23,9 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.types import codec
 from exdbsql.schema.values.jsonb import Jsonb
 
+EPOCH: Final = datetime(1970, 1, 1)
+EPOCH_UTC: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
 _Raw: Final = slice
 """The extension number and the bytes of a value. No other pair is made without Python code."""
 _number_of, _bytes_of = attrgetter("start"), attrgetter("stop")
@@ -58,7 +61,7 @@ def _tried(data: bytes, restore: Callable[[Any], Sequence[Any]]) -> Sequence[Any
 
 def _restored_chunk(raw: tuple[Any, ...]) -> Sequence[Any]:
     kind, table_id, keys, rows = raw
-    return kind, int(table_id), None if keys is None else _restored(keys), _restored(rows)
+    return kind, int(table_id), keys if keys is None or type(keys) is int else _restored(keys), _restored(rows)
 
 
 def _restored(values: Sequence[Any]) -> Sequence[Any]:
@@ -85,7 +88,11 @@ def _decimals(column: list[bytes]) -> list[Decimal] | None:
 
 
 def _timestamps(epoch: datetime, column: list[bytes]) -> list[datetime]:
-    microseconds = struct.unpack(f">{len(column)}q", b"".join(column))
+    return timestamps_of(epoch, struct.unpack(f">{len(column)}q", b"".join(column)))
+
+
+def timestamps_of(epoch: datetime, microseconds: Sequence[int]) -> list[datetime]:
+    """Convert a column of distances from `epoch`."""
     return list(map(add, repeat(epoch), map(mul, repeat(timedelta.resolution), microseconds)))
 
 
@@ -93,9 +100,10 @@ def _dates(column: list[bytes]) -> list[date]:
     return list(map(date.fromordinal, struct.unpack(f">{len(column)}I", b"".join(column))))
 
 
-def _uuids(column: list[bytes]) -> list[UUID] | None:
+def uuids_of(column: Sequence[bytes]) -> list[UUID]:
+    """Convert a column of UUIDs. Raises ValueError unless each has 16 bytes."""
     if set(map(len, column)) != {16}:
-        return None
+        raise ValueError("a UUID does not have 16 bytes")
     made = list(map(object.__new__, repeat(UUID, len(column))))
     deque(map(vars(UUID)["int"].__set__, made, map(int.from_bytes, column)), 0)
     deque(map(vars(UUID)["is_safe"].__set__, made, repeat(SafeUUID.unknown)), 0)
@@ -112,9 +120,9 @@ def _documents(column: list[bytes]) -> list[Jsonb] | None:
 _CONVERTERS: Final[dict[int, Callable[[list[bytes]], Sequence[Any] | None]]] = {
     codec.DECIMAL: _decimals,
     codec.DATE: _dates,
-    codec.TIMESTAMP: partial(_timestamps, datetime(1970, 1, 1)),
-    codec.TIMESTAMPTZ: partial(_timestamps, datetime(1970, 1, 1, tzinfo=UTC)),
-    codec.UUID: _uuids,
+    codec.TIMESTAMP: partial(_timestamps, EPOCH),
+    codec.TIMESTAMPTZ: partial(_timestamps, EPOCH_UTC),
+    codec.UUID: uuids_of,
     codec.JSONB: _documents,
 }
 """Each returns None if the codec must decode the column."""

@@ -10,7 +10,7 @@ concurrent reader sees no difference.
 
 import gc
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Sequence
 from decimal import Decimal
 from itertools import repeat
 from typing import Any, Final
@@ -73,6 +73,20 @@ class DocumentSharing:
                 self._limit_parts()
                 self._store_all(group[::2], group[1::2], layout)
 
+    def objects(self, keys: tuple[str, ...], columns: list[Sequence[Any]]) -> list[Jsonb]:
+        """Make compact objects from their keys and a column of members for each key."""
+        layout = self._layouts.get(keys)
+        if layout is None:
+            layout = self._new_layout(keys)
+        if len(layout) != len(columns):
+            raise ValueError("an object has repeated keys, or too many")
+        self._limit_parts()
+        all_members = list(zip(*map(self._column, columns), strict=True))
+        documents = Jsonb.of_roots(all_members, layout)
+        if any(type(node) in (dict, list) for node in all_members[0]):  # the collector untracks other tuples itself
+            untrack_each(all_members)
+        return documents
+
     def _store_all(self, documents: list[Jsonb], roots: list[dict[str, Any]], layout: Layout) -> None:
         columns = zip(*map(dict.values, roots), strict=True)
         all_members = list(zip(*map(self._column, columns), strict=True))
@@ -84,7 +98,7 @@ class DocumentSharing:
             untrack_each(all_members)
         untrack_each(documents)
 
-    def _column(self, nodes: tuple[Any, ...]) -> Iterable[Any]:
+    def _column(self, nodes: Sequence[Any]) -> Iterable[Any]:
         kinds = set(map(type, nodes))
         if kinds == {int} or (kinds == {str} and max(map(len, nodes)) <= _LONGEST_STRING):
             return map(self._parts.setdefault, nodes, nodes)
@@ -94,12 +108,14 @@ class DocumentSharing:
         if len(self._parts) > _MOST_PARTS:
             self._parts.clear()
 
-    def _new_layout(self, root: dict[str, Any]) -> None:
+    def _new_layout(self, keys: Collection[str]) -> Layout:
         """Prepare a layout for the next object with these keys. One that no other object uses would waste memory."""
-        if len(root) <= MOST_MEMBERS and sum(map(len, root)) <= MOST_MEMBERS * _LONGEST_STRING:
+        layout = {key: at for at, key in enumerate(keys)} if len(keys) <= MOST_MEMBERS else NO_LAYOUT
+        if layout and sum(map(len, keys)) <= MOST_MEMBERS * _LONGEST_STRING:
             if len(self._layouts) >= _MOST_LAYOUTS:
                 self._layouts.clear()
-            self._layouts[tuple(root)] = {key: at for at, key in enumerate(root)}
+            self._layouts[tuple(keys)] = layout
+        return layout
 
     def _shared(self, node: Any, depth: int) -> Any:
         kind, parts = type(node), self._parts

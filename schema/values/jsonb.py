@@ -76,12 +76,12 @@ class Jsonb:
         return made
 
     @classmethod
-    def of_roots(cls, roots: Collection[Any]) -> list["Jsonb"]:
-        """Like `of_root`, for many."""
+    def of_roots(cls, roots: Collection[Any], layout: Layout | None = None) -> list["Jsonb"]:
+        """Like `of_root`, for many. With a layout, each root is the tuple of a stored object's members."""
         documents: list[Any] = list(map(object.__new__, repeat(cls, len(roots))))
         for made, root in zip(documents, roots, strict=True):
             made._root = root
-            made._layout = None
+            made._layout = layout
         return documents
 
     def store_as(self, layout: Layout, root: Any) -> None:

@@ -9,6 +9,7 @@ import exdbsql
 from exdbsql.engine.log.wal import framed
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.types.codec import pack
+from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches
 
 
 @pytest.fixture
@@ -36,8 +37,16 @@ def test_every_cut_and_changed_byte_of_a_closed_log(tmp_path, segment, caplog):
     assert "committed transactions may have been lost" in caplog.text
 
 
-def test_an_intact_record_that_cannot_be_applied(tmp_path, segment):
-    segment.write_bytes(segment.read_bytes() + framed(pack(["row", 0, 999, 1, [1]])))
+@pytest.mark.parametrize(
+    "record",
+    [
+        ["row", 0, 999, 1, [1]],
+        ["rows", 0, [[1, BY_COLUMN, pack_batches(None, [(2, 3)])]], []],
+        ["rows", 0, [[1, BY_COLUMN, [b"\xc1"]]], []],
+    ],
+)
+def test_an_intact_record_that_cannot_be_applied(tmp_path, segment, record):
+    segment.write_bytes(segment.read_bytes() + framed(pack(record)))
     assert exdbsql.verify(tmp_path, replay=False).checked == [tmp_path]
     assert_damaged(exdbsql.verify, tmp_path)
     assert_damaged(exdbsql.connect, tmp_path)

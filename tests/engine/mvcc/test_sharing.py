@@ -47,9 +47,9 @@ def written(*batches):
     return database
 
 
-def by_log():
+def by_log(by_column=False):
     database = Database(SCHEMA)
-    changes = changes_to_wire([(database.table("t"), {one[0]: one for one in rows()})])
+    changes = changes_to_wire([(database.table("t"), {one[0]: one for one in rows()})], by_column)
     Replay(database).play(read(pack(["rows", 0, changes, [], []])))
     return database
 
@@ -61,15 +61,15 @@ def by_log_of_single_rows():
     return database
 
 
-def by_checkpoint():
+def by_checkpoint(by_column=False):
     database = Database(Dictionary())
-    load(database, image(written(rows())))
+    load(database, image(written(rows()), by_column=by_column))
     return database
 
 
-def by_snapshot():
+def by_snapshot(by_column=False):
     database = Database(SCHEMA)
-    database.import_replicated(written(rows()).export_replicated(100))
+    database.import_replicated(written(rows()).export_replicated(300 if by_column else 100, 0, by_column))
     return database
 
 
@@ -88,6 +88,9 @@ WAYS = {
     "log of single rows": by_log_of_single_rows,
     "checkpoint": by_checkpoint,
     "snapshot": by_snapshot,
+    "log by column": lambda: by_log(True),
+    "checkpoint by column": lambda: by_checkpoint(True),
+    "snapshot by column": lambda: by_snapshot(True),
     "write set": by_write_set,
 }
 
