@@ -29,13 +29,17 @@ _Batch = tuple[list[Key] | None, list[Row]]
 
 _CHUNK_COST: Final = 4000
 """In units of one integer column. It is about half a millisecond."""
-_COLUMN_SPEEDUP: Final = 3
+_COLUMN_SPEEDUP: Final = 4
+_FASTER_BY_COLUMN: Final = frozenset(
+    {"numeric", "date", "timestamp with time zone", "timestamp without time zone", "uuid", "jsonb"}
+)
 
 
 def rows_per_chunk(table: Table, by_column: bool = False) -> int:
     """Return how many rows are encoded in a short step."""
-    budget = _CHUNK_COST * (_COLUMN_SPEEDUP if by_column else 1)
-    return max(budget // (3 + sum(_cost(column.type) for column in table.columns)), 1)
+    kinds = [column.type for column in table.columns]
+    costs = (_cost(kind) // (_COLUMN_SPEEDUP if by_column and kind.name in _FASTER_BY_COLUMN else 1) for kind in kinds)
+    return max(_CHUNK_COST // (3 + sum(costs)), 1)
 
 
 def _cost(kind: SqlType) -> int:

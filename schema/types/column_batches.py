@@ -36,7 +36,7 @@ from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.column_decoding import EPOCH, EPOCH_UTC, timestamps_of, unpack_array, uuids_of
 from exdbsql.schema.values.document_sharing import MOST_MEMBERS
-from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.jsonb import Jsonb, member_columns
 
 BY_COLUMN: Final = 2
 """A number cannot be iterated, so a reader that expects keys fails."""
@@ -109,11 +109,8 @@ def _timestamps(values: Column) -> list[Any] | None:
 
 
 def _documents(values: Column) -> list[Any]:
-    roots = list(map(attrgetter("_root"), values))  # before the layouts: that of a tuple is final
-    if set(map(type, roots)) == {tuple} and all(
-        map(is_, map(attrgetter("_layout"), values), repeat(values[0]._layout))
-    ):
-        return _objects(values[0]._layout, roots)
+    if alike := member_columns(values):
+        return _objects(*alike)
     return _mixed(values, list(map(_keys_of, values)), _alike_documents) or [_DOCUMENTS, pack(values)]
 
 
@@ -125,11 +122,13 @@ def _keys_of(document: Jsonb) -> tuple[str, ...]:
 
 def _alike_documents(values: Column) -> list[Any]:
     keys = _keys_of(values[0])
-    return _objects(keys, [document.members()[1] for document in values]) if keys else [_DOCUMENTS, pack(values)]
+    if not keys:
+        return [_DOCUMENTS, pack(values)]
+    return _objects(keys, zip(*[document.members()[1] for document in values], strict=True))
 
 
-def _objects(keys: Iterable[str], members: Iterable[Iterable[Any]]) -> list[Any]:
-    return [_OBJECTS, list(keys), *map(_nodes, zip(*members, strict=True))]
+def _objects(keys: Iterable[str], columns: Iterable[Column]) -> list[Any]:
+    return [_OBJECTS, list(keys), *map(_nodes, columns)]
 
 
 def _nodes(nodes: Column) -> list[Any]:

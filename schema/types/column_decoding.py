@@ -6,7 +6,6 @@ convert a whole column. The data comes from a log or a snapshot, so a document i
 
 import json
 import struct
-from collections import deque
 from collections.abc import Callable, Sequence
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
@@ -15,7 +14,7 @@ from itertools import repeat
 from operator import add, attrgetter, mul
 from types import NoneType
 from typing import Any, Final
-from uuid import UUID, SafeUUID
+from uuid import UUID
 
 import msgpack
 
@@ -104,10 +103,7 @@ def uuids_of(column: Sequence[bytes]) -> list[UUID]:
     """Convert a column of UUIDs. Raises ValueError unless each has 16 bytes."""
     if set(map(len, column)) != {16}:
         raise ValueError("a UUID does not have 16 bytes")
-    made = list(map(object.__new__, repeat(UUID, len(column))))
-    deque(map(vars(UUID)["int"].__set__, made, map(int.from_bytes, column)), 0)
-    deque(map(vars(UUID)["is_safe"].__set__, made, repeat(SafeUUID.unknown)), 0)
-    return made
+    return [UUID(int=number) for number in map(int.from_bytes, column)]
 
 
 def _documents(column: list[bytes]) -> list[Jsonb] | None:

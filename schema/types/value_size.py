@@ -18,7 +18,7 @@ from exdbsql.schema.base.size_limits import (
 )
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.json_text import MAX_DEPTH, too_deep
-from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.jsonb import Jsonb, member_columns
 from exdbsql.schema.values.record import Record
 from exdbsql.schema.values.typed_value import TypedValue
 
@@ -69,12 +69,28 @@ def rows_fit(rows: Sequence[Sequence[Any]], room: int) -> bool:
         except TypeError:  # NULL
             pass
         if first is None or isinstance(first, (str, bytes, Array, Jsonb, Record, TypedValue)):
-            values = list(filter(None, map(itemgetter(at), rows)))
+            values = [value for value in map(itemgetter(at), rows) if value is not None]
             if values and isinstance(values[0], (str, bytes)):
                 room -= sum(map(length_hint, values))
             else:
-                room = room_behind(values, room)
+                room = _room_behind_column(values, room)
     return room >= 0
+
+
+def _room_behind_column(values: Sequence[Any], room: int) -> int:
+    """Like `room_behind`, but faster for many values of one class."""
+    kinds = set(map(type, values))
+    if kinds <= _SMALL:
+        return room
+    if kinds == {str}:
+        return room - sum(map(len, values))
+    if kinds != {Jsonb} or (alike := member_columns(values)) is None:
+        return room_behind(values, room)
+    keys, columns = alike
+    room -= (8 * len(keys) + sum(map(len, keys))) * len(values)
+    for column in columns:
+        room = _room_behind_column(column, room)
+    return room
 
 
 def memory_size(value: Any) -> int:

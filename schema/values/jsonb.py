@@ -11,10 +11,11 @@ Integers are `int`, and other numbers are `decimal.Decimal` with their scale. Th
 by length and then by bytes. U+0000 and lone surrogates are rejected. `MAX_DEPTH` limits the nesting.
 """
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from decimal import Decimal
 from functools import total_ordering
 from itertools import repeat
+from operator import attrgetter, is_
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
@@ -197,6 +198,17 @@ class Jsonb:
 
     def __reduce__(self) -> tuple[object, ...]:
         return Jsonb.parse, (str(self),)
+
+
+def member_columns(documents: Sequence[Jsonb]) -> tuple[Layout, list[tuple[Any, ...]]] | None:
+    """Return the layout and a column for each key, if all documents are stored objects that share their layout."""
+    roots = list(map(attrgetter("_root"), documents))  # before the layouts: that of a tuple is final
+    if set(map(type, roots)) != {tuple}:
+        return None
+    layout = documents[0]._layout
+    if not all(map(is_, map(attrgetter("_layout"), documents), repeat(layout))):
+        return None
+    return layout, list(zip(*roots, strict=True))
 
 
 def _handed_out(node: Any) -> Any:

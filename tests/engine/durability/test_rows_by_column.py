@@ -12,6 +12,9 @@ from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.state_machine import ReplicatedStateMachine
 from exdbsql.schema.types import column_batches
 from exdbsql.schema.types.codec import pack, unpack
+from exdbsql.schema.types.value_size import room_behind, rows_fit
+from exdbsql.schema.values.document_sharing import DocumentSharing
+from exdbsql.schema.values.jsonb import Jsonb
 
 VALUES = """g, round(g / 7.0, g % 3), (ARRAY['-0', 'NaN', 'Infinity', '1.5'])[g % 4 + 1]::float8,
     CASE WHEN g % 9 = 0 THEN 'infinity' ELSE timestamptz '2024-01-01' + g * interval '1 s' END,
@@ -53,6 +56,7 @@ def test_reopening(tmp_path):
             con.execute(f"DELETE FROM {table} WHERE id BETWEEN 300 AND 599")
             con.execute(f"UPDATE {table} SET kind = 'single' WHERE id = 2")
             con.execute(f"UPDATE {table} SET kind = kind || '!' WHERE id < 300")
+            con.execute(f"ALTER TABLE {table} ADD extra numeric DEFAULT 1.0, DROP span, ALTER kind TYPE varchar")
             con.execute(f"UPDATE {table} SET id = id + 1000 WHERE id > 600")
         expected = contents(storage)
     assert stores_by_column(tmp_path, "*.wal")
@@ -76,3 +80,11 @@ def test_a_snapshot_has_columns_only_at_level_2(level):
     chunks = [chunk[2:] for chunk in map(unpack, machine.snapshot()) if chunk[0] == "rows"]
     assert [column_batches.count_rows(*chunk) for chunk in chunks] == [300, 300, 100]
     assert {keys == column_batches.BY_COLUMN for keys, _ in chunks} == {level == 2}
+
+
+def test_the_size_of_stored_documents_limits_a_chunk():
+    sharing, rows = DocumentSharing(), [(Jsonb({"n": n, "text": "x" * n, "list": [n, "a"]}),) for n in range(9)]
+    size = 10**6 - room_behind([row[0] for row in rows], 10**6)
+    for (document,) in [(Jsonb(rows[0][0].value),), *rows]:
+        sharing.compact(document)
+    assert (rows_fit(rows, size), rows_fit(rows, size - 1)) == (True, False)
