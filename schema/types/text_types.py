@@ -28,7 +28,6 @@ from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.numbers import format_double, format_numeric, integer_to_numeric
 from exdbsql.schema.values.record import Record, format_record
 from exdbsql.schema.values.typed_value import TypedValue
-from exdbsql.schema.values.uuids import uuid_of
 
 MAX_LENGTH = 10_485_760  # PostgreSQL's bound for varchar(n) and char(n)
 
@@ -213,7 +212,7 @@ def uuid_conversions() -> Conversions:
         found = _UUID_TEXT.fullmatch(text)
         if found is None:
             raise unreadable("uuid", text)
-        return uuid_of(int(found[2].replace("-", ""), 16))
+        return UUID(int=int(found[2].replace("-", ""), 16))
 
     def coerce(value: Any) -> UUID | None:
         if type(value) is UUID or value is None:

@@ -1,14 +1,8 @@
-"""UUIDs that are made without the constructor are like any other."""
+"""Random UUIDs."""
 
-import pickle
-from uuid import RFC_4122, UUID
+from uuid import RFC_4122
 
-from exdbsql.schema.values.uuids import random_uuid, uuid_of
-
-
-def test_the_state_is_that_of_the_constructor():
-    for number in (0, 5, 2**128 - 1):
-        assert pickle.dumps(uuid_of(number)) == pickle.dumps(UUID(int=number))
+from exdbsql.schema.values.uuids import random_uuid
 
 
 def test_random_uuids_have_version_4_and_122_random_bits():
