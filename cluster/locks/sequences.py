@@ -56,7 +56,7 @@ Answer = Drawn | Position | int
 
 
 class SequenceHost(Protocol):
-    """The node services that :class:`SequenceServer` uses. Callbacks run under the I/O lock."""
+    """The node services that :class:`SequenceServer` uses. Callbacks run in the node's event loop."""
 
     def now(self) -> float:
         """A monotonic time in seconds."""

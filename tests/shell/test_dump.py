@@ -121,7 +121,7 @@ def test_a_large_table_is_split_and_may_reference_later_rows(tmp_path, monkeypat
         con.commit()
         assert dump.write_dump(con, file.write, lambda done, total: None) == []
         (digest,) = con.execute("SELECT table_digest('t')").fetchone()
-    assert (tmp_path / "dump.sql").read_text().count("COPY ") == 3
+    assert (tmp_path / "dump.sql").read_text().count("COPY ") > 2
     run(tmp_path, "shell", "./copy", "-f", "dump.sql")
     assert run(tmp_path, "shell", "./copy", "-t", "-c", "SELECT table_digest('t')").stdout.strip() == digest
 

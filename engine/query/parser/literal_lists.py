@@ -38,7 +38,8 @@ _WHEN: Final = r"""WHEN \(?(?:\w++|"\w++")(?:\.(?:\w++|"\w++"))?+ ="""
 _START: Final = re.compile(rf"\b(?:(?P<items>IN\s*+\()|(?P<rows>VALUES\s*+\()|CASE (?P<cases>{_WHEN}))", _FLAGS)
 _CASTS: Final = r"(?:::\w++(?: varying| precision| with(?:out)? time zone)?+(?:\([0-9, ]++\))?+(?:\[\])?+)*+"
 _CELL: Final = re.compile(
-    r"\s*+((\()?\s*+(?:[-+]?[\x01-\x03]|N?\x04|\$([0-9]++)|NULL|TRUE|FALSE|DEFAULT|CURRENT_TIMESTAMP|NOW\(\))"
+    r"\s*+((\()?\s*+(?:[-+]?[\x01-\x03]|N?\x04|\$([0-9]++)|NULL|TRUE|FALSE|DEFAULT|CURRENT_TIMESTAMP|NOW\(\)"
+    r"|N?'(?:now|today|tomorrow|yesterday)')"  # these strings stay in the shape
     rf"{_CASTS}(?(2)\){_CASTS}))\s*+(?:(,|\)? ?THEN|{_WHEN})|(\))\s*+,\s*+\()?",
     _FLAGS,
 )
@@ -121,7 +122,7 @@ class ConstantList:
 
 
 def _has_type(form: str) -> bool:
-    return "::" in form or form.upper().lstrip("( ").startswith(("N\x04", "NOW", "CURRENT"))
+    return "::" in form or form.upper().lstrip("( ").startswith(("N\x04", "N'", "NOW", "CURRENT"))
 
 
 def _getter(positions: Sequence[int]) -> Callable[[Pool], tuple[Any, ...]]:

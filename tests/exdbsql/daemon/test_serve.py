@@ -1,5 +1,6 @@
 """A node's process: what it serves, how it ends, and why it does not start."""
 
+import asyncio
 import logging
 import os
 import resource
@@ -264,12 +265,16 @@ def test_a_current_read_waits_for_the_listener_of_a_restarted_node(tmp_path, mon
             is_reading.set()
         return call
 
+    async def listen_late(self):
+        await asyncio.to_thread(is_reading.wait, 20)
+        await listen(self)
+
     def read(address):
         with psycopg.connect(f"postgresql://exdb@{address}/exdb") as connection:
             assert connection.execute("TABLE t").fetchall() == [(1,)]
 
     monkeypatch.setattr(read_calls.ReadCalls, "begin", begin_and_tell)
-    monkeypatch.setattr(NodeProcess, "_listen", lambda self: (is_reading.wait(20), listen(self)))
+    monkeypatch.setattr(NodeProcess, "_listen", listen_late)
     monkeypatch.setattr(current_reads, "NO_QUORUM_MS", 30_000)
     monkeypatch.setattr(current_reads, "NO_LEADER_MS", 30_000)
     with LocalCluster(tmp_path, popen=Popen) as cluster:

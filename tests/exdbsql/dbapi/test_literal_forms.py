@@ -17,18 +17,18 @@ CELLS = [
 
 def random_rows(seed, extra=()):
     rng = random.Random(seed)
-    cells = [[rng.choice([*forms, *extra]).format(rng.randint(1, 28)) for forms in CELLS] for _ in range(40)]
+    cells = [[rng.choice([*forms, *extra]).format(rng.randint(1, 28)) for forms in CELLS] for _ in range(260)]
     return ", ".join(f"({', '.join(row)})" for row in cells)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("template", ["INSERT INTO forms (i, s, b, n, d) VALUES {} RETURNING *", "VALUES {}"])
 def test_mixed_rows_equal_the_rows_parsed_whole(con, query, seed, template):
     con.execute("CREATE TABLE forms (d date, x int DEFAULT 3, i int DEFAULT 7, s varchar(20), b bool, n numeric)")
     rows = random_rows(seed, ["DEFAULT"] if "INSERT" in template else [])
     short, whole = template.format(rows), template.format("/**/" + rows)
-    assert "literal_rows" in str(query(con, "EXPLAIN PYTHON " + short))
-    assert "literal_rows" not in str(query(con, "EXPLAIN PYTHON " + whole))
+    assert "p500" not in str(query(con, "EXPLAIN PYTHON " + short))  # only the sample's literals are parameters
+    assert "p500" in str(query(con, "EXPLAIN PYTHON " + whole))
     assert repr(query(con, short)) == repr(query(con, whole))
 
 
