@@ -39,6 +39,11 @@ _PIECE: Final = re.compile(
 )
 """Its groups are the text up to a literal, the literal, and in its place the start of a token that needs the lexer."""
 _LITERAL: Final = re.compile(rf"{_STRING}|[eE]{_ESCAPED}|{_NUMBER}")
+_IRREGULAR: Final = re.compile(rf"{2**63}|0[0-9]{{19,}}")
+"""The integers that stay in the key: they are as long as a numeric, but may have another type.
+
+The first is a bigint after a minus. The others have leading zeros.
+"""
 
 _MAX_INTEGER_LENGTH: Final = 400
 INTEGER_MAX: Final = 2**31 - 1
@@ -90,6 +95,8 @@ def _lifted(pieces: Iterable[tuple[str, str, str]]) -> Lifted | None:
         elif len(literal) < 20 and literal.isdigit() and (number := int(literal)) <= BIGINT_MAX:
             shape += gap, INTEGER_MARK if number <= INTEGER_MAX else BIGINT_MARK
             values.append(number)
+        elif len(literal) >= 19 and _IRREGULAR.fullmatch(literal):
+            return None
         else:
             shape += gap, NUMERIC_MARK
             values.append(literal)
@@ -100,7 +107,7 @@ def _scanned(text: str) -> Iterator[tuple[str, str, str]]:
     """The groups of `_PIECE`, found by the lexer. An E at the end of a gap always belongs to the string after it."""
     last = 0
     for kind, value, start, end in scan(text):
-        if kind is TokenKind.STRING or kind is TokenKind.NUMBER:
+        if kind is TokenKind.STRING or (kind is TokenKind.NUMBER and not _IRREGULAR.fullmatch(text, start, end)):
             start += text[start] in "nN"
             if _LITERAL.fullmatch(text, start, end) and not is_relative(value) and text[start - 1] not in "eE":
                 start += text[start] in "eE"
