@@ -720,7 +720,7 @@ class Transaction(Reads):
         snapshot = self.snapshot
         if database.head[0] == snapshot:
             return
-        if not self.by_table and self.catalog is None and not self.emptied:
+        if not (self.has_writes or self.emptied):  # always so under SERIALIZABLE, whose snapshot takes the lock
             self._move_snapshot()
             return
         with database.commit_lock:  # no commit may slip in between the check and the new snapshot
