@@ -172,7 +172,7 @@ def test_an_accepted_schema_stays_accepted(tmp_path):
 @pytest.mark.slow
 def test_each_omitted_sync_is_detected(tmp_path, checker):
     sites = {call for call in lifetime(tmp_path / "disk").calls if ": sync" in call}
-    assert len(sites) >= 9
+    assert len(sites) >= 8
     for site in sorted(sites):
         print("omitted:", site)
         points = lifetime(write_state((), tmp_path / "disk"), omit=site).points

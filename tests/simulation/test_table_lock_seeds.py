@@ -72,4 +72,4 @@ def do_nothing(_):
 def test_a_broken_rule_is_detected(monkeypatch, target, method, breaker, symptom):
     monkeypatch.setattr(target, method, breaker(getattr(target, method)))
     with pytest.raises(Violation, match=symptom):
-        [TableLockWorld(seed).run() for seed in range(100)]
+        [TableLockWorld(seed).run() for seed in (178, 211, *range(100))]

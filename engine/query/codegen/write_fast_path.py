@@ -300,6 +300,8 @@ class _Compiler(ChangeCompiler):
 
     def _upsert(self, conflict: OnConflict) -> list[str]:
         store, names = self.store, tuple(key.name for key in conflict.arbiters)
+        if any(not names or index.name in names for index in store.exclusions):
+            raise NotShort  # the general form looks for excluding rows, and tells the commit that it has
         primary = store.definition.primary_key
         by_primary = primary is not None and (not names or primary.name in names)
         others = [index for index in store.unique_indexes if not names or index.name in names]

@@ -19,6 +19,7 @@ def pytest_addoption(parser):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_sessionstart():
+    import sqlalchemy.dialects.postgresql.provision  # noqa: F401 - the suite loads it only for its own dialects
     from sqlalchemy.dialects import registry
 
     # The suite recognizes an asyncio driver by its URL.
