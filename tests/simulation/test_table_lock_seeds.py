@@ -71,5 +71,6 @@ def do_nothing(_):
 )
 def test_a_broken_rule_is_detected(monkeypatch, target, method, breaker, symptom):
     monkeypatch.setattr(target, method, breaker(getattr(target, method)))
+    first = 175 if breaker is overtake_releases else 0  # few seeds reach that race
     with pytest.raises(Violation, match=symptom):
-        [TableLockWorld(seed).run() for seed in (178, 211, *range(100))]
+        [TableLockWorld(seed).run() for seed in range(first, first + 100)]
