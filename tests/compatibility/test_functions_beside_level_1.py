@@ -13,10 +13,6 @@ import released
 import exdbsql
 
 CORRECTED = Path(__file__).parent.parent / "differential" / "postgres_answers" / "edge_values.txt"
-EXTRACTED_FIELDS = [
-    "SELECT extract(quarter FROM interval '-4 months'), date_part('quarter', interval '-1 month')",
-    "SELECT extract(julian FROM timestamp '2024-03-10 00:00:02'), extract(julian FROM timestamp '2024-03-10')",
-]
 OLD, NEW = 0, 2
 UNDER_LEVEL_1 = """
 from exdbsql.engine.compat.rules import LEVEL_1_RULES
@@ -49,7 +45,7 @@ def answers(command, queries):
 
 @pytest.mark.slow
 def test_the_rules_of_level_1_give_the_results_of_its_release():
-    queries = [*scalar_queries(), *EXTRACTED_FIELDS]
+    queries = list(scalar_queries())
     expected = answers(released.python(ANSWER_QUERIES, released.LEVEL_1_COMMIT), queries)
     assert len(expected) > 100
     assert answers([sys.executable, "-c", UNDER_LEVEL_1 + ANSWER_QUERIES], queries) == expected

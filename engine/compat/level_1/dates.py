@@ -2,8 +2,6 @@
 
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo
-from decimal import Decimal
-from fractions import Fraction
 from typing import Any, Final
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
@@ -105,17 +103,6 @@ def truncated(current: AnyFunction, unit: str, value: datetime, *zone: str) -> A
             return current(unit, value, *zone)
         unit = "century"
     return current(unit, value, *zone)
-
-
-@LEVEL_1.replaces(datetime_values.quarter_of)
-def _quarter_of(_: AnyFunction, months: int) -> int:
-    return months // 3 + 1
-
-
-@LEVEL_1.replaces(datetimes.julian_date)
-def _julian_date(_: AnyFunction, day: int, microseconds: int) -> Decimal:
-    fraction = round(Fraction(microseconds * 10**20, 86_400_000_000))
-    return Decimal(f"{day}.{fraction:020}" if microseconds else day)
 
 
 class _StandardTime(tzinfo):

@@ -11,7 +11,6 @@ from exdbsql.engine.query.runtime.datetimes import truncated_in_zone, unit_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import EXACT
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values import interval_arithmetic as arithmetic
@@ -55,7 +54,7 @@ def interval_part(field: str, value: Interval) -> Decimal:
         case "month":
             return Decimal(months)
         case "quarter":
-            return Decimal(quarter_of(months))
+            return Decimal(months // 3 + 1)
         case "year":
             return Decimal(years)
         case "decade":
@@ -76,12 +75,6 @@ def interval_part(field: str, value: Interval) -> Decimal:
 _FIELDS_OF_MOMENTS: Final = frozenset(
     {"dow", "doy", "isodow", "isoyear", "julian", "week", "timezone", "timezone_hour", "timezone_minute"}
 )
-
-
-@overridable
-def quarter_of(months: int) -> int:
-    """The quarter of the months of an interval. As in PostgreSQL 15, the division rounds towards zero."""
-    return _truncated(months, 3)[0] + 1
 
 
 def _truncated(number: int, unit: int) -> tuple[int, int]:

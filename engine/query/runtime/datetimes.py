@@ -3,14 +3,13 @@
 import datetime
 from collections.abc import Callable
 from decimal import Decimal
+from fractions import Fraction
 from functools import lru_cache
 from operator import attrgetter
 from typing import Any, Final
 
-from exdbsql.engine.query.runtime.arithmetic import numeric_divide
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import EXACT
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.infinity import Infinite, midnight
@@ -144,7 +143,8 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
         case "julian":
             day = moment.toordinal() + 1721425
             elapsed = ((moment.hour * 60 + moment.minute) * 60 + moment.second) * 1_000_000 + moment.microsecond
-            return julian_date(day, elapsed) if has_time else Decimal(day)
+            fraction = round(Fraction(elapsed * 10**20, 86_400_000_000))
+            return Decimal(f"{day}.{fraction:020}" if elapsed else day)
         case "timezone" | "timezone_hour" | "timezone_minute":
             if moment.tzinfo is None:
                 raise NotSupportedError(f'unit "{field}" is not supported for this type')
@@ -157,12 +157,6 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
             microseconds = (span.days * 86400 + span.seconds) * 1_000_000 + span.microseconds
             return Decimal(microseconds).scaleb(-6, EXACT) if has_time else Decimal(microseconds // 1_000_000)
     return Decimal(moment.second * 1_000_000 + moment.microsecond)
-
-
-@overridable
-def julian_date(day: int, microseconds: int) -> Decimal:
-    """A Julian day plus a time of day, with the scale of a numeric division."""
-    return EXACT.add(day, numeric_divide(microseconds, 86_400_000_000))
 
 
 def date_trunc(unit: str, value: datetime.datetime) -> datetime.datetime:
