@@ -55,10 +55,10 @@ def test_a_deployed_node_needs_its_password_and_answers_while_stopping(tmp_path,
     node = NodeProcess(config, lambda line: "status page" in line and signal.raise_signal(signal.SIGTERM))
     stop, seen = node.service.stop, []
 
-    def look_and_stop():
+    def look_and_stop(*arguments):
         seen.append(readiness(f"http://{config.http.listen}/"))
         seen.extend(get(node.http.url, login, ca=tmp_path / "ca.crt").status for login in (None, f"exdb:{password}"))
-        stop()
+        stop(*arguments)
 
     monkeypatch.setattr(node.service, "stop", look_and_stop)
     node.run()
