@@ -5,7 +5,7 @@ python -m tests.simulation FIRST LAST     run these seeds; those that fail are t
 python -m tests.simulation soak [FIRST]   run seeds until stopped (from a random one), and say so now and then
 
 The word "engine" at the end takes the real engine as the state machine, "definition" the real engine while its tables are
-altered and refer to each other, "migration" while they are converted and constrained;
+altered and refer to each other, "migration" while they are converted and constrained, "columns" with snapshots by column;
 "exchange" plays scatter and gather, "durable" the same between nodes with real folders; "disks" has
 durable nodes only, which often die together; "scopes" random schedules of small clusters that change their members; "engine-disks" is the engine on
 durable nodes, "reads" has read marks, "leases" and "wildclocks" current reads, "regrets" changes of ranks that are taken back, "cramped" and "paced" long snapshots. Soaking takes a

@@ -12,6 +12,7 @@ from exdbsim.advisory_world import AdvisoryWatchWorld
 from exdbsim.blackouts import Blackouts
 from exdbsim.build_machine import BuildMachine
 from exdbsim.checks import Excused
+from exdbsim.column_world import ColumnWorld
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.engine_machine import EngineMachine
@@ -54,6 +55,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "definition": lambda seed, trace: World(seed, trace=trace, machine=DefinitionMachine),
     "migration": lambda seed, trace: World(seed, trace=trace, machine=MigrationMachine),
     "builds": lambda seed, trace: World(seed, trace=trace, machine=partial(BuildMachine, {})),
+    "columns": ColumnWorld,
     "exchange": lambda seed, trace: ExchangeWorld(seed, trace=trace),
     "durable": lambda seed, trace: DurableExchanges(seed, trace=trace),
     "staged": lambda seed, trace: StagedExchanges(seed, trace=trace),
