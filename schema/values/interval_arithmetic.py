@@ -36,7 +36,9 @@ def add_interval(moment: date | datetime, interval: Interval, sign: int = 1) -> 
             return moment
     months, days = sign * interval.months, sign * interval.days
     try:
-        if (months or days) and moment.tzinfo is not None and date_style.current.get().zone is not None:
+        if not (months or days):
+            return moment + _MICROSECOND * (sign * interval.microseconds)
+        if moment.tzinfo is not None and date_style.current.get().zone is not None:
             moment, days = _add_in_session_zone(moment, months, days), 0
         elif months:
             moment = _add_months(moment, months)
