@@ -32,7 +32,7 @@ from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.index import Index, Moves, PrimaryIndex
 from exdbsql.engine.mvcc.journal import Journal, Journals
-from exdbsql.engine.mvcc.memory import ROW_BYTES, row_size_function
+from exdbsql.engine.mvcc.memory import ROW_BYTES, row_size_function, rows_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
@@ -93,6 +93,7 @@ class TableStore:
         renamed_at: version at which it got its name; 0 if that is its first.
         row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
+        size_of_rows: their sum over some rows; 0 without a memory limit.
         size: their sum over `rows`.
         sharing: the pools of repeated values (:mod:`exdbsql.engine.mvcc.sharing`).
         journals: record the changes for builds (:mod:`exdbsql.engine.mvcc.journal`).
@@ -137,6 +138,7 @@ class TableStore:
         "sharing",
         "size",
         "size_of",
+        "size_of_rows",
         "swept_floor",
         "touched",
         "unique_indexes",
@@ -171,6 +173,7 @@ class TableStore:
         self.deferrable_keys = self.find_deferrable_keys()
         self.distributed = Dots() if definition.kind is TableKind.DISTRIBUTED else None
         self.size_of = row_size_function(definition) if sized else None
+        self.size_of_rows = rows_size_function(definition) if sized else lambda rows: 0
         self.shape = shape_of(definition)
         self.sharing = Sharing(definition)
         self.key_of: Callable[[Row], Key] | None = None
@@ -227,7 +230,7 @@ class TableStore:
 
     def load(self, rows: dict[Key, Row]) -> None:
         """Set the rows of a table that no reader knows yet. The caller builds the secondary indexes."""
-        self.adopt_rows(rows, self._size(rows.values()))
+        self.adopt_rows(rows, self.size_of_rows(rows.values()))
         if self.primary is not None:
             self.primary.rebuild()
 
@@ -282,7 +285,7 @@ class TableStore:
                 self.rows.pop(key, None)
             else:
                 self.rows[key] = row
-        self.size = self._size(self.rows.values())
+        self.size = self.size_of_rows(self.rows.values())
         if self.primary is not None:
             self.primary.rebuild()
         for index in self.secondary_indexes():
@@ -300,7 +303,7 @@ class TableStore:
         if not all(writes.values()):  # a deletion, or a row without columns
             deleted = self._delete_many(version, [key for key, row in writes.items() if row is None])
             writes = {key: row for key, row in writes.items() if row is not None} if len(deleted) < len(writes) else {}
-            growth -= self._size(deleted)
+            growth -= self.size_of_rows(deleted)
             if len(deleted) > len(rows) + len(writes):
                 self.sharing.clear()
         writes = self.sharing.writes(writes, next(iter(writes), None) in rows)
@@ -308,14 +311,14 @@ class TableStore:
             untrack_each(writes.values())
         inserted = writes
         if rows and not rows.keys().isdisjoint(writes):
-            growth -= self._size(map(rows.__getitem__, filter(rows.__contains__, writes)))
+            growth -= self.size_of_rows(map(rows.__getitem__, filter(rows.__contains__, writes)))
             inserted = self._replace_many(version, writes, changes_indexes)
         if inserted:
             self._lengthen_chains(version, inserted, None)
             for index in self._all_indexes():
                 index.add_many(inserted)
             rows.update(inserted)
-        growth += self._size(writes.values())
+        growth += self.size_of_rows(writes.values())
         self.size += growth
         self.note_growth()
         if len(writes) >= LARGE:
@@ -382,9 +385,6 @@ class TableStore:
         for index, found in zip(indexes, moves, strict=True):
             index.move_many(found, version)
         return inserted
-
-    def _size(self, rows: Iterable[Row]) -> int:
-        return 0 if self.size_of is None else sum(map(self.size_of, rows))
 
     def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
         """Store a preimage of many keys: those that share a chain, or have none, go on to share one."""
@@ -493,7 +493,7 @@ class TableStore:
 
     def check(self) -> None:
         """Raise InternalError if an index disagrees with the rows."""
-        if self.size != self._size(self.rows.values()):
+        if self.size != self.size_of_rows(self.rows.values()):
             raise InternalError(f"the size of table {self.name} differs from the rows")
         for index in filter(None, (*self.indexes.values(), self.primary)):
             index.check()
