@@ -373,9 +373,9 @@ class Transaction(Reads):
 
     def _check_memory(self) -> None:
         for overlay, keys in self._statement_keys().items():
-            size_of = overlay.store.size_of
-            if size_of is not None:
-                self.bytes_bound += sum(size_of(row) for key in keys if (row := overlay.writes.get(key)) is not None)
+            self.bytes_bound += overlay.store.size_of_rows(
+                [row for row in map(overlay.writes.get, keys) if row is not None]
+            )
         try:
             self._database.check_memory(self.overlays, self.bytes_bound)
         except BaseException:
