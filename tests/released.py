@@ -16,6 +16,7 @@ import pytest
 import forked
 import loopback
 from local_cluster import EXDBSQL, LocalCluster
+from waiting import eventually
 
 COMMIT = "e820670"
 LEVEL_1_COMMIT = "2b5eeb6c"
@@ -97,6 +98,18 @@ class MixedCluster(LocalCluster):
             self.kill(node)
         self.upgraded = frozenset(range(3))
         self.start_all()
+
+    def pin_leader(self, node):
+        """Make `node` the only member with a rank, so that it leads and no delay causes another election."""
+        with self.connect(node) as con:
+            for other in sorted(range(3), key=lambda other: other != node):
+                con.execute(f"ALTER CLUSTER NODE {other} RANK {int(other == node)}")
+            former = next((row[0] for row in con.execute("SHOW NODES") if "leader" in row), node)
+            if former != node:
+                assert self.terminate(former) == 0
+                self.start(former)
+                self.wait_ready(former)
+            eventually(lambda: "leader" in con.execute("SHOW NODES").fetchall()[node], "the node leads")
 
     def connect_consistent(self, node):
         """A connection that sees all earlier commits, and whose commits wait for all active nodes."""

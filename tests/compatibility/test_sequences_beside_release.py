@@ -4,25 +4,11 @@ import pytest
 import released
 import sqlalchemy
 
-from waiting import eventually
-
 INSERT = "INSERT INTO c DEFAULT VALUES RETURNING id"
 
 
 @pytest.mark.slow
 def test_sequences_during_a_rolling_upgrade(tmp_path):
-    def lead(node):
-        """A node without a rank is not elected."""
-        with cluster.connect(node) as con:
-            for other in sorted(range(3), key=lambda other: other != node):
-                con.execute(f"ALTER CLUSTER NODE {other} RANK {int(other == node)}")
-            former = next((row[0] for row in con.execute("SHOW NODES") if "leader" in row), node)
-            if former != node:
-                assert cluster.terminate(former) == 0
-                cluster.start(former)
-                cluster.wait_ready(former)
-            eventually(lambda: "leader" in con.execute("SHOW NODES").fetchall()[node], "the node leads")
-
     def insert(node):
         with cluster.connect_consistent(node) as con:
             if node in cluster.upgraded:
@@ -31,9 +17,9 @@ def test_sequences_during_a_rolling_upgrade(tmp_path):
             return con.execute(INSERT).fetchone()[0]
 
     with released.running(tmp_path, "CREATE TABLE c (id serial PRIMARY KEY);", upgraded=(1, 2)) as cluster:
-        lead(0)
+        cluster.pin_leader(0)
         assert [insert(node) for node in (1, 2, 1, 0)] == [1, 33, 2, 65]
-        lead(1)
+        cluster.pin_leader(1)
         assert [insert(node) for node in (1, 2, 0, 1, 2)] == [97, 98, 129, 99, 100]
 
         engine = sqlalchemy.create_engine(f"exdbsql://{cluster.address(0)}/", poolclass=sqlalchemy.NullPool)

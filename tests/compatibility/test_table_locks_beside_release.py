@@ -7,7 +7,7 @@ import pytest
 import released
 
 import exdbsql
-from waiting import DEADLINE_S, eventually
+from waiting import DEADLINE_S
 
 pytestmark = pytest.mark.slow
 
@@ -19,33 +19,21 @@ INCREMENT = "UPDATE parent SET n = n + 1 WHERE id = 1 RETURNING n"
 UPSERT = "INSERT INTO parent VALUES (3, 1, 'c') ON CONFLICT (id) DO UPDATE SET n = parent.n + 1 RETURNING n"
 
 
-def is_leader(cluster, node):
-    with cluster.connect(node) as con:
-        return dict(con.execute("SHOW CLUSTER").fetchall())["role"] == "leader"
-
-
 @pytest.fixture(scope="module", params=["released leader", "current leader"])
 def cluster(request, tmp_path_factory):
     """`roles` has the ids of the leader, a released follower and a current follower."""
-    upgraded = (1, 2) if request.param == "current leader" else ()
+    upgraded = (1, 2) if request.param == "current leader" else (2,)
     folder = tmp_path_factory.mktemp("mixed")
     with released.running(folder, SCHEMA, upgraded=upgraded, commit=released.LEVEL_1_COMMIT) as made:
-        if upgraded and is_leader(made, 0):
-            assert made.terminate(0) == 0
-            eventually(lambda: any(is_leader(made, node) for node in upgraded))
-            made.start(0)
-            made.wait_ready(0)
-        old, new, leader = sorted(range(3), key=lambda node: is_leader(made, node))
-        if not upgraded:
-            made.upgrade(new)
-        made.roles = {"leader": leader, "old": old, "new": new}
-        assert is_leader(made, leader)
+        made.roles = {"leader": 1, "old": 0, "new": 2}
+        made.pin_leader(1)
         yield made
 
 
 def connect(cluster, role):
     con = cluster.connect_consistent(cluster.roles[role])
     con.execute("SET row_locks = wait")
+    con.execute(f"SET statement_timeout = '{DEADLINE_S:.0f}s'")
     con.execute("SET default_transaction_isolation = 'read committed'")
     return con
 
