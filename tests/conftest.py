@@ -16,6 +16,8 @@ HERE = Path(__file__).parent
 # Behind the package, which tests/exdbsql must not hide. examples/ is no package either: the tests use its modules as a reader would.
 sys.path += [str(HERE), str(HERE.parent / "examples")]
 
+import hang_watchdog
+
 import loopback
 
 # These tests need other programs, and run only if the command line names them.
@@ -34,6 +36,10 @@ loopback.PORTS = loopback.PORTS[WORKER * len(loopback.PORTS) // WORKERS :][: len
 settings.register_profile("reproducible", derandomize=True, deadline=None)
 settings.register_profile("soak", derandomize=False, deadline=None, max_examples=1000, database=None, print_blob=True)
 settings.load_profile("reproducible")  # --hypothesis-profile on the command line comes later
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(hang_watchdog.Watchdog())
 
 
 def pytest_collection_finish() -> None:
