@@ -17,7 +17,6 @@ HERE = Path(__file__).parent
 sys.path += [str(HERE), str(HERE.parent / "examples")]
 
 import hang_watchdog
-
 import loopback
 
 # These tests need other programs, and run only if the command line names them.

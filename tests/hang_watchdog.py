@@ -18,7 +18,7 @@ class Watchdog:
         self._stderr = os.dup(sys.__stderr__.fileno())  # pytest redirects the original during a test
         self._limit_s = None
 
-    @pytest.hookimpl(tryfirst=True)
+    @pytest.hookimpl(tryfirst=True, optionalhook=True)
     def pytest_timeout_set_timer(self, item, settings):
         if not item.config.getoption("usepdb"):
             self._limit_s = 2 * settings.timeout
