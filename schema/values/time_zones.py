@@ -93,7 +93,7 @@ _PLACES: Final = {
 """Abbreviations whose offset has changed over the years. They follow the clocks of a place."""
 _OFFSET_OF: Final = {name: hours for hours, names in _HOURS_EAST.items() for name in names.split()}
 _PLACE_OF: Final = {name: place for place, names in _PLACES.items() for name in names.split()}
-_USUAL_NAME: Final = re.compile(r"(?!Posix/|Right/)[A-Z][a-z]+(?:[/_][A-Z][a-z]+)+")
+_USUAL_NAME: Final = re.compile(r"UTC|(?!Posix/|Right/)[A-Z][a-z]+(?:[/_][A-Z][a-z]+)+")
 _POSIX: Final = re.compile(r"(?:[a-z]*|<[^>]*>)([+-]?)(\d\d?)(?::([0-5]?\d)(?::([0-5]?\d))?)?", re.ASCII)
 _OFFSET: Final = re.compile(r"([+-])\s*(\d{1,9})(?::(\d{0,9})(?::(\d{0,9}))?)?", re.ASCII)
 _LARGEST_OFFSET_HOURS: Final = 15

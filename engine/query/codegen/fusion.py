@@ -1,10 +1,15 @@
-"""Replaces two nested calls by one function that gives the same result without the costly value between them."""
+"""Replaces two nested calls by one function that gives the same result without the costly value between them.
+
+It also inlines the usual case of a few functions that filters call for each row.
+"""
 
 from dataclasses import replace
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Compare
+from exdbsql.engine.query.library.datetime_values import in_zone, period_finder
 from exdbsql.engine.query.runtime.arithmetic import round_float
+from exdbsql.schema.base.overrides import active_overrides
 from exdbsql.schema.values.interval_arithmetic import add_multiple
 from exdbsql.schema.values.jsonb import MISSING, Jsonb
 
@@ -27,9 +32,21 @@ _FUSED: Final = {
 The inner call's arguments take its place among those of the outer call.
 """
 
+_INLINED: Final = {
+    f"{case}_case({{0}})": f"({{0}}.{case}() if {{0}}.isascii() else {case}_case({{0}}))" for case in ("upper", "lower")
+}
+
 
 def fused(call: Call) -> Call:
-    """One call for this one and a call among its arguments, or else the same call."""
+    """A faster call with the same result, or else the same call."""
+    if call.template in _INLINED:
+        return replace(call, template=_INLINED[call.template])
+    match call:
+        case Call(template="date_trunc({0}, {1})", args=(unit, Call(args=(zone, value), names=((_, function),)))):
+            if function is in_zone and active_overrides() is None:  # constant folding makes the finder once
+                names, nullable = (("period_finder", period_finder),), unit.nullable or zone.nullable
+                finder = Call(None, nullable, "date_trunc", "period_finder({0}, {1})", (unit, zone), names=names)
+                return replace(call, template="{0}({1})", args=(finder, value))
     at, templates = _FUSED.get(call.template, (0, {}))
     inner = call.args[at] if templates else None
     if not isinstance(inner, Call) or inner.template not in templates:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import datetime
 import math
+from collections.abc import Callable
 from decimal import ROUND_HALF_EVEN, Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.runtime.datetimes import truncated_in_zone, unit_name
+from exdbsql.engine.query.runtime.datetimes import DAY_UNITS, date_trunc, truncated_in_zone, unit_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import EXACT
@@ -25,9 +26,12 @@ from exdbsql.schema.values.session_zone import (
     with_zone,
     without_zone,
 )
-from exdbsql.schema.values.time_zones import iana_names, named_zone, offset_zone
+from exdbsql.schema.values.time_zones import iana_name, named_zone, offset_zone
 
 UTC: Final = datetime.UTC
+_MOST_DAYS: Final = 8192
+_FIRST_DAY: Final = datetime.date(11, 1, 1).toordinal()
+"""The decade of an earlier day may be out of range."""
 _OVERFLOW: Final = sqlstate.DATETIME_FIELD_OVERFLOW
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
@@ -213,7 +217,34 @@ def in_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
 @text_cache(32)
 def _clock(name: str) -> WallClock | None:
     """The clock for a name of the time zone database. Other names are not cached, because overrides may change them."""
-    return WallClock(named_zone(name)) if name.lower() in iana_names() else None
+    return WallClock(named_zone(name)) if iana_name(name) else None
+
+
+@text_cache(16)
+def period_finder(unit: str, zone: str) -> Callable[[datetime.datetime], datetime.datetime]:
+    """The function ``date_trunc(unit, value AT TIME ZONE zone)``. Only that function raises errors.
+
+    A day in UTC touches two local days. For units of whole days, the function remembers the local midnight and the
+    results before and after it.
+    """
+    clock = _clock(zone) if unit_name(unit) in DAY_UNITS else None
+    days: dict[int, tuple[datetime.datetime, datetime.datetime, datetime.datetime]] = {}
+
+    def compute(value: datetime.datetime) -> datetime.datetime:
+        return date_trunc(unit, in_zone(zone, value))
+
+    def find(value: datetime.datetime) -> datetime.datetime:
+        known = days.get(day := value.toordinal())
+        if known is not None and value.tzinfo is UTC:
+            return known[1] if value < known[0] else known[2]
+        if clock is not None and len(days) < _MOST_DAYS and day > _FIRST_DAY and (origin := clock[day]) is not None:
+            start = datetime.datetime.fromordinal(day).replace(tzinfo=UTC)
+            local = origin + (start - EPOCH)
+            following = datetime.datetime.fromordinal(local.toordinal() + 1)
+            days[day] = start + (following - local), date_trunc(unit, local), date_trunc(unit, following)
+        return compute(value)
+
+    return compute if clock is None else find
 
 
 def _zone(name: str) -> datetime.tzinfo:

@@ -115,6 +115,7 @@ _DATE_FIELDS: Final = {"year", "month", "day", "dow", "isodow", "doy", "week", "
     *("century", "decade", "millennium", "julian", "timezone", "timezone_hour", "timezone_minute"),
     "epoch",
 }
+DAY_UNITS: Final = frozenset(_TRUNCATIONS) - _TIME_FIELDS
 _FIELDS: Final = _DATE_FIELDS | _TIME_FIELDS
 _WHOLE_FIELDS: Final[dict[str, Callable[[datetime.datetime], int]]] = {
     **{field: attrgetter(field) for field in ("year", "month", "day", "hour", "minute")},
