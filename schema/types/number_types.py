@@ -95,6 +95,8 @@ def _to_integer(name: str, value: Any) -> int:
 
 
 def _parse_integer(name: str, text: str) -> int:
+    if len(text) < 20 and text.isascii() and text.isdigit():
+        return int(text)
     found = _INTEGER_TEXT.fullmatch(text)
     if found is None:
         raise unreadable(name, text)

@@ -152,6 +152,8 @@ def read_number(text: str, start: int) -> Literal:
 @overridable
 def plain_numeric(text: str) -> Decimal:
     """The numeric that a literal spells; 1e3 is 1000, with no digits after the point."""
+    if len(text) < _MAX_INTEGER_LENGTH and "e" not in text and "E" not in text:
+        return Decimal(text)
     value = read_numeric(text)
     exponent = value.as_tuple().exponent
     return Decimal(format(value, "f")) if isinstance(exponent, int) and 0 < exponent < 1000 else value
