@@ -39,7 +39,7 @@ from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, gener
 from exdbsql.engine.query.semantics.parameters import converter
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.variables import VariableUses
-from exdbsql.engine.query.short_statements import is_restartable, is_short, sequence_demand
+from exdbsql.engine.query.short_statements import is_restartable, is_short, may_be_short, sequence_demand
 from exdbsql.engine.query.templates import Template
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.errors import ProgrammingError
@@ -153,6 +153,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         is_restartable=Lazy(partial(is_restartable, bound)),
         sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
         is_short=Lazy(partial(is_short, bound, database.dictionary)),
+        may_be_short=Lazy(partial(may_be_short, bound, database.dictionary)),
         size_bytes=_plan_bytes(
             source.text, function.length, len(context.slots) + len(source.values) + len(bound.columns)
         ),

@@ -71,6 +71,7 @@ class PreparedStatement:
         table_locks: the weak locks that it takes.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it finishes quickly and never blocks.
+        may_be_short: whether it does so unless its short form gives up.
         sequence_demand: for a short change, the number of values that it takes, by sequence.
         is_restartable: whether it is a query that never blocks, and can be abandoned and run again.
         calls_routines: whether it calls a routine of the dictionary.
@@ -106,6 +107,7 @@ class PreparedStatement:
     is_restartable: Lazy[bool] = field(repr=False, default_factory=Lazy)
     sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
+    may_be_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
     size_bytes: int = 0
     calls_routines: bool = False
     calls_volatile: bool = False

@@ -71,7 +71,8 @@ class RowProof:
     def of_delete(self, old: str, deleted_from: Callable[[TableStore], str]) -> list[str]:
         """The checks that no row references `old`, except for a few rows that ON DELETE CASCADE removes with it.
 
-        Their keys go into the dictionary that `deleted_from` names for their table.
+        Their keys go into the dictionary that `deleted_from` names for their table. A transaction leaves a deferred
+        check to its commit.
         """
         lines = self.need(self.store, "key", REPLACED)
         for reference in self.links.incoming.get(self.store, ()):
@@ -88,13 +89,17 @@ class RowProof:
                     f"{is_null} or {is_replica} or type(found) is dict and len(found) > {_MOST_CASCADED}"
                 )
                 if_found.append(f"{deleted_from(reference.child)} |= dict.fromkeys({index}.keys(value))")
-            lines += [
+            check = [
                 f"value = {self.bind('referenced', reference.parent_value)}({old})",
                 f"if (found := {index}.buckets.get(value)) is not None:",
                 *indented(if_found),
             ]
             if self.in_transaction:
-                lines += self.unless(f"{child} in own or {child}.changed_at > txn.snapshot")
+                check += self.unless(f"{child} in own or {child}.changed_at > txn.snapshot")
+                if reference.key.deferrable and reference.key.on_delete is ReferentialAction.NO_ACTION:
+                    is_deferred = f"txn.deferral.is_deferred({self.bind('constraint', reference.key)})"
+                    check = [f"if txn.given_values.is_replica or not {is_deferred}:", *indented(check)]
+            lines += check
         return lines
 
     def unless(self, doubt: str) -> list[str]:

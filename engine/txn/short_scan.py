@@ -4,7 +4,7 @@ One version comparison validates the result, so the snapshot need not be registe
 :mod:`exdbsql.engine.txn.index_scan`.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from itertools import islice
 from typing import Any, Final
 
@@ -92,6 +92,17 @@ def seek_short(index: Index, value: Any, limit: int, snapshot: int, by_table: An
     except RuntimeError:  # a concurrent commit resized the bucket
         return None
     return None if store.changed_at > snapshot else found
+
+
+def seek_each_short(index: Index, values: Collection[Any], snapshot: int, by_table: Any) -> list[Any] | None:
+    """Return all rows of several distinct values, or None if the table has changed or they are not few."""
+    found: list[Any] = []
+    for value in values:
+        rows = seek_short(index, value, SHORT_RANGE - len(found), snapshot, by_table)
+        if rows is None or len(found) + len(rows) >= SHORT_RANGE:
+            return None
+        found += rows
+    return found
 
 
 def count_short(index: Any, prefix: Any, start: Bound, stop: Bound, snapshot: int, by_table: Any) -> int | None:

@@ -40,6 +40,8 @@ from exdbsql.session.streams import RowStream, Streams
 from exdbsql.session.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities, match_savepoint
 
+Offload = Callable[[Callable[[], Answer]], Answer]
+
 
 class Pipeline:
     """Executes the statements of one session.
@@ -70,8 +72,18 @@ class Pipeline:
         self._in_cluster = self._database.replication is not None
         self._commits_directly = not self._in_cluster and self._database.storage is None
 
-    def run(self, sql: str, parameters: Parameters = None, planned: PlannedStatement | None = None) -> Answer:
-        """Run one statement. `planned` is its authorized plan, if the caller has just looked that up."""
+    def run(
+        self,
+        sql: str,
+        parameters: Parameters = None,
+        planned: PlannedStatement | None = None,
+        offload: Offload | None = None,
+    ) -> Answer:
+        """Run one statement.
+
+        `planned` is its authorized plan, if the caller has just looked that up. `offload` runs the general form in
+        another thread. It must fail the transaction block if it does not start that form.
+        """
         running, plans = self._running, self._plans
         if running.thread or in_callbacks:
             if self._guard.is_reentered:
@@ -89,7 +101,7 @@ class Pipeline:
                 return self._utilities.run_savepoint(found)
             planned = plans.of_known_shape(sql)
             if planned is None or running.thread:
-                return self._run_general(sql, None, parameters)
+                return self._run_general(sql, None, parameters, False, offload)
         block, timer, usage = self._block, self._timer, planned.usage
         modes, outcome, begun = block.modes, None, None
         running.thread = BUSY
@@ -147,7 +159,7 @@ class Pipeline:
             if begun is not None and not self._locks.position:  # invalid parameters must not open a transaction
                 block.transaction = None
                 begun.end()
-            return self._run_general(sql, planned, parameters, has_begun=True)
+            return self._run_general(sql, planned, parameters, True, offload)
         if planned.gives_rows:
             count = len(outcome)
         else:
@@ -261,9 +273,16 @@ class Pipeline:
     # The general form
 
     def _run_general(
-        self, sql: str, planned: PlannedStatement | None, parameters: Parameters, has_begun: bool = False
+        self,
+        sql: str,
+        planned: PlannedStatement | None,
+        parameters: Parameters,
+        has_begun: bool,
+        offload: Offload | None,
     ) -> Answer:
         """Plan a statement if necessary, and run its general form. `has_begun`: `_before_snapshot` has run."""
+        if offload is not None:
+            return offload(partial(self._run_general, sql, planned, parameters, has_begun, None))
         timer = self._timer
         timer.started = started = (has_begun and timer.started) or perf_counter()
         while True:

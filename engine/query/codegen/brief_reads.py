@@ -5,6 +5,7 @@ from typing import Any, Final
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.scans import ScanCompiler
 from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler
+from exdbsql.engine.query.ir.expressions import InList
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     AggregateCall,
@@ -24,9 +25,11 @@ from exdbsql.engine.query.ir.plan import (
     SearchAccess,
     SeekAccess,
     Sort,
+    used_rels,
     walk,
 )
 from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.short_scan import seek_each_short
 from exdbsql.schema.errors import DataError, ProgrammingError
 
 _NEWEST: Final = Reads()
@@ -40,9 +43,23 @@ class BriefScanCompiler(ShortScanCompiler):
         """The clauses of a scan."""
         if isinstance(plan.access, SearchAccess):
             raise NotShort
-        if isinstance(plan.access, (PointAccess, ListAccess)):
+        if isinstance(plan.access, PointAccess) or (isinstance(plan.access, ListAccess) and plan.access.index is None):
             return ScanCompiler.clauses(self, plan, frame)
         return super().clauses(plan, frame)
+
+    def _read(self, plan: Scan, frame: Frame) -> str:
+        access = plan.access
+        if not isinstance(access, ListAccess):
+            return super()._read(plan, frame)
+        (listed,) = access.key
+        if not isinstance(listed, InList) or used_rels(listed.items) or frame.lines is not self.module.root.lines:
+            raise NotShort
+        self._take_demand(plan)
+        read, index = self.module.bind("seek_each_short", seek_each_short), self.module.index(plan.table, access.index)
+        values = self.streams.expressions(frame).listed(listed)
+        rows = frame.assign("rows", f"{read}({index}, {values}, snapshot, own)")
+        self._give_up_if([f"{rows} is None"], frame)
+        return rows
 
     def count(self, plan: Plan, frame: Frame) -> str | None:
         """Decline to count through an index, which has no limit on the number of rows."""
@@ -58,6 +75,8 @@ def _is_bounded(part: Any) -> bool:
     match part:
         case Scan(access=ListAccess(index=None, key=(_,))):
             return True
+        case Scan(access=ListAccess(key=(_,))):
+            return not part.keyed
         case Scan():
             return isinstance(part.access, (PointAccess, SeekAccess, RangeAccess, SearchAccess)) and not part.keyed
         case Join():

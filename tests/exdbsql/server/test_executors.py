@@ -66,12 +66,49 @@ def run(service, monkeypatch):
         ("SELECT * FROM t a, t b WHERE a.id > 1 AND b.id > 1", "loop"),
         ("SELECT * FROM t WHERE id > 1 AND name ~ '(a+)+b'", "pool"),
         ("SELECT * FROM t, generate_series(1, 5) WHERE id > 1", "pool"),
-        ("UPDATE t SET name = '' WHERE id > 1", "pool"),
+        ("UPDATE t SET name = '' WHERE id > 1 AND name ~ '(a+)+b'", "pool"),
+        (f"DELETE FROM t WHERE id IN {tuple(range(257))}", "pool"),
     ],
 )
 def test_repeated_statements(run, sql, executor):
     assert run(sql) == "pool"
     assert run(sql, 3) == executor
+
+
+@pytest.mark.parametrize("autocommit", [False, True])
+@pytest.mark.parametrize("condition", ["price IN ({}, 9)", "price = {}", "price BETWEEN {0} AND {0}"])
+def test_a_change_leaves_the_loop_only_if_it_finds_many_rows(run, monkeypatch, autocommit, condition):
+    run("CREATE INDEX ON t (price)")
+    run("INSERT INTO t (id, price) SELECT i, least(i, 2) FROM generate_series(1, 200) i")
+    run("COMMIT")
+    run.session.autocommit = autocommit
+    few, many = (f"UPDATE t SET name = 'x' WHERE {condition.format(price)} RETURNING id" for price in (1, 2))
+    run(few)
+    run("COMMIT")
+    monkeypatch.setattr(run.executor, "offload", offload := Mock(wraps=run.executor.offload))
+    assert (run(few), run.rows, offload.call_count) == ("loop", [(1,)], 0)
+    run(many)
+    assert (len(run.rows), offload.call_count) == (199, 1)
+
+
+def test_a_change_that_is_cancelled_on_its_way_to_the_pool_keeps_no_locks(run, monkeypatch):
+    run.session.autocommit = True
+    run("SET row_locks = wait")
+    run("INSERT INTO t (id) SELECT generate_series(1, 200)")
+    run("DELETE FROM t WHERE id > 200")
+    executor, offload = run.executor, run.executor.offload
+
+    def cancel_and_offload(work, **options):
+        executor.cancelled = executor.request
+        return offload(work, **options)
+
+    monkeypatch.setattr(executor, "offload", cancel_and_offload)
+    with pytest.raises(exdbsql.OperationalError, match="cancelled before it began"):
+        run("DELETE FROM t WHERE id > 0")
+    with executor._database.connect() as other:
+        other.execute("SET row_locks = wait")
+        other.execute("LOCK TABLE t NOWAIT")
+        assert other.execute("SELECT count(*) FROM t").fetchall() == [(200,)]
 
 
 def test_texts_that_differ_in_literals_share_the_choice(run, database):

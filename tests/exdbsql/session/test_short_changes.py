@@ -66,6 +66,8 @@ def state_of(connection, sql, values=()):
         ("UPDATE t SET price = price + ?, made = ? WHERE name = ?", (0.5, "2024-01-02 03:04:05", "a"), 1),
         ("UPDATE t SET n = (SELECT n FROM t WHERE id = 3) WHERE id < ?", (3,), 2),
         ("DELETE FROM t WHERE n = ?", (7,), 0),
+        ("UPDATE t SET n = 1 WHERE name IN ('a', 'b', NULL, 'a')", (), 2),
+        ("DELETE FROM t WHERE n IN (?)", (7,), 0),
     ],
 )
 def test_ordinary_changes_have_a_fast_path(con, monkeypatch, autocommit, sql, values, count):
@@ -82,6 +84,45 @@ def test_a_long_index_range_is_changed_completely(con):
     for count in range(127, 131):
         con.execute("INSERT INTO t (n) VALUES (1)")
         assert con.execute("UPDATE t SET price = price + 1 WHERE n = 1").rowcount == count
+
+
+@pytest.mark.parametrize("autocommit", [True, False])
+def test_a_list_of_index_values_is_changed_completely(con, autocommit):
+    con.execute("INSERT INTO t (n) SELECT i % 3 FROM generate_series(1, 187) i")
+    con.autocommit = autocommit
+    for count in range(126, 131):
+        con.execute("INSERT INTO t (n) VALUES (2)")
+        assert con.execute("UPDATE t SET price = price + 1 WHERE n IN (1, 2, 9)").rowcount == count
+
+
+@pytest.mark.parametrize("locks", ["optimistic", "wait"])
+@pytest.mark.parametrize(
+    ("before", "after", "states"),
+    [
+        ("SELECT 1", "SELECT 1", [None, None, "23503"]),
+        ("DELETE FROM late WHERE parent IN (1)", "SELECT 1", [None, None, None]),
+        ("SELECT 1", "DELETE FROM late WHERE parent IN (1)", [None, None, None]),
+        ("SELECT 1", "INSERT INTO plain VALUES (1)", [None, None, None]),
+        ("SELECT 1", "SET CONSTRAINTS ALL IMMEDIATE", [None, "23503", None]),
+        ("SET CONSTRAINTS ALL IMMEDIATE", "SELECT 1", ["23503", "25P02", None]),
+        ("SET LOCAL session_replication_role = replica", "SELECT 1", [None, None, None]),
+    ],
+)
+def test_a_deletion_leaves_deferred_references_to_the_commit(con, locks, before, after, states):
+    def outcome(sql):
+        try:
+            con.execute(sql)
+        except Error as error:
+            return error.sqlstate
+
+    con.execute("CREATE TABLE late (id integer PRIMARY KEY, parent integer REFERENCES plain INITIALLY DEFERRED)")
+    con.execute("CREATE INDEX ON late (parent)")
+    for sql in (f"SET row_locks = {locks}", "INSERT INTO plain VALUES (1), (2)", "INSERT INTO late VALUES (1, 1)"):
+        con.execute(sql)
+    assert [outcome(f"DELETE FROM plain WHERE id = {key}") for key in (2, 1, 1)] == [None, "23503", "23503"]
+    con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    con.execute(before)
+    assert [outcome(sql) for sql in ("DELETE FROM plain WHERE id = 1", after, "COMMIT")] == states
 
 
 def test_a_failed_insert_uses_one_sequence_value(con):
