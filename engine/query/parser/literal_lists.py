@@ -28,6 +28,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.query.parser.lexical import spelled
+from exdbsql.schema.base.statements import first_word
 
 MAX_FORMS: Final = 32
 """A list with more forms in one column is parsed whole."""
@@ -234,7 +235,7 @@ def find_layout(shape: tuple[str, ...], *, takes_parameters: bool = True) -> Lay
     for found in _START.finditer(text):
         kind = found.lastgroup
         assert kind is not None
-        if kind == "cases" and text[:6].upper() != "UPDATE":  # a query may match its CASE with an index
+        if kind == "cases" and first_word(text) != "UPDATE":  # a query may match its CASE with an index
             continue
         position += len(_MARK.findall(text, done, found.end()))
         done = found.end()
