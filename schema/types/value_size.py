@@ -42,10 +42,14 @@ def room_behind(values: Iterable[Any], room: int) -> int:
             continue
         if isinstance(value, (str, bytes)):
             room -= len(value)
+        elif isinstance(value, Jsonb):
+            if (members := value.members()) is None:
+                room = room_behind((value.root,), room)
+            else:  # `root` would build a dictionary for a stored object
+                keys, nodes = members
+                room = room_behind(nodes, room - 8 * len(keys) - sum(map(len, keys)))
         elif isinstance(value, (tuple, list)):
             room = room_behind(value, room - 8 * len(value))
-        elif isinstance(value, Jsonb):
-            room = room_behind((value.root,), room)
         elif isinstance(value, dict):
             room = room_behind(value.values(), room_behind(value, room - 8 * len(value)))
         elif isinstance(value, (Array, Record)):
