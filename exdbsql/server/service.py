@@ -6,13 +6,17 @@
 2. An idle client costs a socket and a few objects (:mod:`exdbsql.server.client_connection`).
 3. Cluster calls such as barrier and stop may wait for other nodes. They use separate threads, up to one per client.
 4. In a served cluster node, the listener runs in the same loop (:mod:`exdbsql.cluster.threads.event_loop`).
+5. A service that still runs when the program exits is stopped. Otherwise Python would kill the loop's thread, which
+   crashes the process if that thread is in a fiber.
 
 A connection begins in :mod:`exdbsql.server.login`.
 """
 
 import asyncio
+import atexit
 import contextlib
 import errno
+import multiprocessing.util
 import socket
 import threading
 from collections.abc import Callable, Mapping
@@ -41,6 +45,8 @@ from exdbsql.session.session import Session
 RESERVED_CONNECTIONS: Final = 3
 """PostgreSQL's default of `superuser_reserved_connections`."""
 CLOSING_TIMEOUT_S: Final = 5.0
+EXIT_TIMEOUT_S: Final = 0.5
+"""Replaces `CLOSING_TIMEOUT_S` when the program exits."""
 LAST_STATEMENTS_S: Final = 1.0
 """For statements that were stopped in vain all that time: ALTER CLUSTER STOP, which waits for other nodes, or a function that does not return."""
 
@@ -106,6 +112,7 @@ class SqlService:
             self._thread.join()
             raise
         self.time_slices.start()
+        atexit.register(self._before_exit)
 
     def after_fork(self) -> None:
         """In a forked process: have neither the port nor the clients."""
@@ -143,9 +150,25 @@ class SqlService:
         Args:
             stop_listener: ends a listener that runs in the service's loop. It is called after the last statement.
         """
-        if not self._thread.is_alive():
-            return
-        asyncio.run_coroutine_threadsafe(self._close(), self.loop).result()
+        atexit.unregister(self._before_exit)
+        if self._thread.is_alive():
+            asyncio.run_coroutine_threadsafe(self._close(CLOSING_TIMEOUT_S), self.loop).result()
+            self._end_threads(stop_listener)
+
+    def _before_exit(self) -> None:
+        """Apply rule 5. Do it after `multiprocessing` has waited for its children, which may be clients."""
+        if multiprocessing.util.is_exiting():
+            self._stop_at_exit()
+        else:
+            multiprocessing.util.Finalize(None, self._stop_at_exit, exitpriority=-1)
+
+    def _stop_at_exit(self) -> None:
+        if self._thread.is_alive():
+            with contextlib.suppress(TimeoutError):  # a blocked loop must not prevent the exit
+                asyncio.run_coroutine_threadsafe(self._close(EXIT_TIMEOUT_S), self.loop).result(CLOSING_TIMEOUT_S)
+                self._end_threads()
+
+    def _end_threads(self, stop_listener: Callable[[], object] | None = None) -> None:
         self.time_slices.stop()
         self.statements.end(wait=True, timeout_s=LAST_STATEMENTS_S)
         self.calls.end(wait=False)
@@ -158,7 +181,7 @@ class SqlService:
         for link in list(self.links):
             link.let_go()
 
-    async def _close(self) -> None:
+    async def _close(self, timeout_s: float) -> None:
         self.is_stopping = True
         assert self._server is not None
         self._server.close()
@@ -167,7 +190,7 @@ class SqlService:
         for link in list(self.links):
             link.end(self.farewell())
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(CLOSING_TIMEOUT_S):
+            async with asyncio.timeout(timeout_s):
                 while self.links:
                     await asyncio.sleep(0.01)
         for link in self.links:

@@ -256,6 +256,58 @@ def test_a_program_that_closes_nothing_ends_all_the_same() -> None:
         assert db.is_here
 
 
+BUSY_AT_EXIT = """
+import atexit, threading, time
+atexit.register(lambda: print([thread.name for thread in threading.enumerate() if "service" in thread.name]))
+import exdbsql as exdb
+exdb.init_runtime(is_shm=True)
+db = exdb.open_database("orders", exdb.load_dictionary("CREATE TABLE t (id integer)"), is_shm=True)
+has_begun = threading.Event()
+db.connect().create_function("hold", [], "integer", lambda: has_begun.set() or time.sleep(3600))
+
+def hold():
+    try:
+        exdb.connect("exdb:///orders").execute("SELECT hold()")
+    except exdb.OperationalError:
+        pass
+
+threading.Thread(target=hold, daemon=True).start()
+has_begun.wait()
+con = exdb.connect("exdb:///orders")
+con.execute("INSERT INTO t VALUES (1)")
+"""
+
+
+@pytest.mark.slow
+def test_the_event_loop_ends_before_the_interpreter() -> None:
+    """A thread that the interpreter kills in a fiber crashes the process."""
+    done = subprocess.run([sys.executable, "-c", BUSY_AT_EXIT], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout, done.stderr) == (0, "[]\n", "")
+
+
+CHILD_AT_EXIT = """
+import atexit, multiprocessing, time
+has_returned = multiprocessing.get_context("fork").Event()
+import exdbsql as exdb
+exdb.init_runtime(is_shm=True)
+db = exdb.open_database("orders", exdb.load_dictionary("CREATE TABLE t (id integer)"), is_shm=True)
+
+def work():
+    has_returned.wait()
+    time.sleep(0.2)
+    print(db.connect().execute("SELECT count(*) FROM t").fetchall())
+
+multiprocessing.get_context("fork").Process(target=work).start()
+atexit.register(has_returned.set)
+"""
+
+
+@pytest.mark.slow
+def test_children_are_served_while_the_exit_waits_for_them() -> None:
+    done = subprocess.run([sys.executable, "-c", CHILD_AT_EXIT], capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == (0, "[(0,)]\n"), done.stderr
+
+
 def test_a_name_whose_process_does_not_serve_it(monkeypatch: pytest.MonkeyPatch) -> None:
     """It may still be opening the database, or be paused."""
     monkeypatch.setattr(shared_database, "OPENING_TIMEOUT_S", 0.05)
