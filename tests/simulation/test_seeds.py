@@ -50,6 +50,22 @@ def test_linearizable_reads_hold() -> None:
     assert sum(run_seed(seed, kind=Reads).answered for seed in range(120)) > 1000
 
 
+def test_a_world_whose_last_voter_wants_to_leave_comes_to_rest() -> None:
+    """The others are cut off while they lose their ranks, so they still look like voters."""
+    world = World(0, gentle=True, ranks=(3, 1, 1))
+    world.settle()
+    voter = world.nodes[0]
+    world.cut |= {(0, 1), (0, 2), (1, 0), (2, 0)}
+    for member in voter.members[1:]:
+        voter.replica.change_member(member._replace(rank=0))
+    world.run_until(world.now + 2000)
+    assert [member.rank for member in voter.replica.core.configuration.members] == [3, 0, 0]
+    assert world.mischief.may_leave(voter)
+    voter.replica.leave()
+    world.settle()
+    assert [node.id for node in world.alive()] == [1, 2]
+
+
 def test_reads_of_what_a_node_has_are_found() -> None:
     assert first_failure(range(20), broken.reads_what_it_has, kind=Reads, says="was there before") is not None
 

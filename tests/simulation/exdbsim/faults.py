@@ -229,6 +229,22 @@ class Faults:
 
     # ---- operators ----
 
+    def relieve_last_voter(self) -> bool:
+        """If only leaving members have a rank, give one to a member that stays. Return whether that was the case.
+
+        The cluster rightly keeps its last voter. `may_leave` cannot foresee this, because ranks change afterwards.
+        """
+        world = self.world
+        for leader in (n for n in world.alive() if n.replica.core.role == LEADER):
+            leaving = {n.id for n in world.alive() if n.replica.core.membership.leaving}
+            staying = [m for m in leader.replica.core.configuration.members if m.node_id not in leaving]
+            if staying and not any(m.rank for m in staying):
+                world.say(f"the last voter wants to leave, so {staying[0].node_id} gets rank 1")
+                leader.replica.change_member(staying[0]._replace(rank=1))
+                world.turn(leader)
+                return True
+        return False
+
     def give_up_a_node(self) -> None:
         """An operator takes a node off the list that is not asked."""
         world = self.world

@@ -160,6 +160,8 @@ class World:
         done = self.run_until(self.now + (SETTLE_MS if self.gentle else 2500), self.at_rest)
         if not self.gentle:
             return
+        if not done and self.mischief.relieve_last_voter():
+            done = self.run_until(self.now + SETTLE_MS, self.at_rest)
         if not done:
             raise Violation(f"not at rest after the faults ended: {self.why()}")
         self.compare(forced)
