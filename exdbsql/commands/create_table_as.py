@@ -10,6 +10,7 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.control import CreateTableAs
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement
 from exdbsql.common.result import ColumnInfo
+from exdbsql.engine.query.functions.conversions import unpadded_rows
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import quote_name
@@ -61,7 +62,8 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     # Not what the name means now: that may be a temporary table, which hides the new one.
     catalog = transaction.catalog if statement.on_commit is None else transaction.temporary
     if rows and catalog is not None:
-        transaction.insert_many(catalog.tables[statement.name], rows)
+        places = [at for at, column in enumerate(columns) if _is_stored_as_text(column)]
+        transaction.insert_many(catalog.tables[statement.name], unpadded_rows(rows, places))
         transaction.end_statement()
     return len(rows)
 
@@ -80,10 +82,15 @@ def _has_own_text(kind: SqlType) -> bool:
     return is_user_defined(kind) or bool(listing("types", kind.name))
 
 
+def _is_stored_as_text(column: ColumnInfo) -> bool:
+    """Whether the type is bpchar without a length, or an array of it."""
+    return column.type_name.removesuffix("[]") == "character" and column.size is None
+
+
 def _type_text(column: ColumnInfo) -> str:
     sizes = [str(size) for size in (column.size, column.precision, column.scale) if size is not None]
     name, brackets, _ = column.type_name.partition("[]")
-    if name == "character" and not sizes:
+    if _is_stored_as_text(column):
         return f"text{brackets}"
     first, blank, zone = name.partition(" ") if name.startswith("time") else (name, "", "")
     return f"{first}({', '.join(sizes)}){blank}{zone}{brackets}" if sizes else column.type_name

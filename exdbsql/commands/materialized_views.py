@@ -7,6 +7,7 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.materialized_view_syntax import Materialize
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement
 from exdbsql.engine.query.catalog.view_text import column_positions
+from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
@@ -125,4 +126,6 @@ def _query_rows(session: CommandSession, transaction: Transaction, view: Table) 
     run = partial(session.run_nested, transaction, query, query.bind(None))
     rows = transaction.given_values.run_as(owner, run, restricted=True)
     columns = list(zip(positions, view.column_types, strict=True))
-    return [tuple(t.coerce(row[at]) for at, t in columns) for row in rows]
+    found = [column.type for column in query.statement.columns or ()]
+    places = [at for at, t in columns if (source := found[at]) and is_padded(source) and not is_padded(t)]
+    return [tuple(t.coerce(row[at]) for at, t in columns) for row in unpadded_rows(rows, places)]

@@ -13,6 +13,31 @@ import released
 import exdbsql
 
 CORRECTED = Path(__file__).parent.parent / "differential" / "postgres_answers" / "edge_values.txt"
+EXTRACTED_FIELDS = [
+    "SELECT extract(quarter FROM interval '-4 months'), date_part('quarter', interval '-1 month')",
+    "SELECT extract(julian FROM timestamp '2024-03-10 00:00:02'), extract(julian FROM timestamp '2024-03-10')",
+    "SELECT extract(julian FROM timestamptz '2024-03-10 00:00:02+05'), extract(julian FROM date '2024-03-10')",
+    "SELECT date_part('julian', timestamp '2024-03-10 00:00:02'), extract(julian FROM timestamp 'infinity')",
+]
+NEGATED_LITERALS = [
+    "SELECT -(-2147483648)",
+    "SELECT - - -2147483648",
+    "SELECT -(-9223372036854775808)",
+    "SELECT -(-2147483647), -(2147483648) - 1, -(9223372036854775808) - 1",
+    "SELECT - 2147483648 - 1",
+]
+MIXED_STRINGS = [
+    f"SELECT x, pg_typeof(x)::text FROM ({query}) q(x)"
+    for a, b in (("'a'::char(3)", "'a '::text"), ("'a '::varchar", "'b'::text"), ("'a'::char(3)", "'a'::char(2)"))
+    for query in (
+        f"SELECT coalesce(nullif({a}, 'a'), {b})",
+        f"SELECT CASE WHEN true THEN {b} ELSE {a} END",
+        f"SELECT greatest({a}, {b})",
+        f"SELECT unnest(ARRAY[{a}, {b}])",
+        f"VALUES ({a}), ({b})",
+        f"SELECT {a} UNION ALL SELECT {b}",
+    )
+]
 OLD, NEW = 0, 2
 UNDER_LEVEL_1 = """
 from exdbsql.engine.compat.rules import LEVEL_1_RULES
@@ -45,15 +70,47 @@ def answers(command, queries):
 
 @pytest.mark.slow
 def test_the_rules_of_level_1_give_the_results_of_its_release():
-    queries = list(scalar_queries())
+    queries = [*scalar_queries(), *EXTRACTED_FIELDS, *NEGATED_LITERALS, *MIXED_STRINGS]
     expected = answers(released.python(ANSWER_QUERIES, released.LEVEL_1_COMMIT), queries)
     assert len(expected) > 100
     assert answers([sys.executable, "-c", UNDER_LEVEL_1 + ANSWER_QUERIES], queries) == expected
 
 
+STORE_CORRECTED = """
+con = exdbsql.connect(sys.argv[1])
+con.autocommit = True
+for statement in (
+    "CREATE TABLE t (id int PRIMARY KEY, c char(3), s text, span interval)",
+    "INSERT INTO t VALUES (1, 'a', NULL, '-4 months'), (2, NULL, 'a ', '-3 months')",
+    "CREATE UNIQUE INDEX ON t (coalesce(c, s))",
+    "CREATE UNIQUE INDEX ON t (extract(quarter FROM span))",
+    "ALTER TABLE t ADD CHECK (octet_length(coalesce(c, s)) < 3)",
+    "ALTER TABLE t ADD g text GENERATED ALWAYS AS (coalesce(c, s)) STORED",
+    "ALTER TABLE t ADD q numeric GENERATED ALWAYS AS (extract(quarter FROM span)) STORED",
+    "CREATE VIEW v AS SELECT c FROM t WHERE id = 1 UNION SELECT s FROM t WHERE id = 2",
+    "CREATE MATERIALIZED VIEW m AS SELECT id, coalesce(c, s) FROM t",
+):
+    con.execute(statement)
+con.close()
+"""
+
+
+@pytest.mark.slow
+def test_rows_that_corrected_definitions_would_reject_open(tmp_path):
+    released.run(STORE_CORRECTED, tmp_path, commit=released.LEVEL_1_COMMIT)
+    with closing(exdbsql.connect(tmp_path)) as con:
+        assert con.execute("SELECT g, q FROM t ORDER BY id").fetchall() == [("a", -1), ("a ", 0)]
+        assert con.execute("TABLE v").fetchall() == [("a  ",)]
+        for condition in ("coalesce(c, s) = 'a'", "extract(quarter FROM span) = 0"):
+            assert sorted(con.execute(f"SELECT id FROM t WHERE {condition}")) == [(1,), (2,)]
+        con.execute("REFRESH MATERIALIZED VIEW m")
+        assert sorted(con.execute("TABLE m")) == [(1, "a"), (2, "a")]
+
+
 @pytest.mark.slow
 def test_all_members_reach_the_same_verdict(tmp_path):
     schema = "CREATE TABLE t (v text); CREATE UNIQUE INDEX ON t ((1)) WHERE v SIMILAR TO '\\d';"
+    schema += "CREATE TABLE m (c char(3), s text); CREATE UNIQUE INDEX ON m (coalesce(c, s));"
     with (
         released.running(tmp_path, schema, upgraded={1, NEW}, commit=released.LEVEL_1_COMMIT) as cluster,
         ExitStack() as stack,
@@ -65,6 +122,15 @@ def test_all_members_reach_the_same_verdict(tmp_path):
         new.execute("ALTER TABLE t ADD is_digit boolean GENERATED ALWAYS AS (v SIMILAR TO '\\d') STORED")
         for connection in (old, new):
             assert sorted(connection.execute("TABLE t")) == [("1", False), ("2", False), ("d", True)]
+        old.execute("INSERT INTO m VALUES ('a', NULL), (NULL, 'a ')")
+        new.execute("ALTER TABLE m ADD g text GENERATED ALWAYS AS (coalesce(c, s)) STORED")
+        with pytest.raises(exdbsql.DataError):
+            old.execute("ALTER TABLE m ADD n bigint GENERATED ALWAYS AS (-(-2147483648)) STORED")
+        for connection in (old, new):
+            assert connection.execute("SELECT * FROM m ORDER BY g").fetchall() == [
+                ("a  ", None, "a"),
+                (None, "a ", "a "),
+            ]
         with pytest.raises(exdbsql.NotSupportedError, match="feature level 2"):
             new.execute("CREATE VIEW has_key AS SELECT jsonb_exists('{}', v) FROM t")
         cluster.upgrade(OLD)

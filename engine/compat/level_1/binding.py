@@ -27,7 +27,7 @@ from exdbsql.engine.query.functions import relative_dates, signatures
 from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, IsDistinct
 from exdbsql.engine.query.ir.plan import Plan, SortKey, rewrite, used_rels
-from exdbsql.engine.query.semantics import column_names, operators
+from exdbsql.engine.query.semantics import alternatives, column_names, operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema import sqlstate
@@ -116,6 +116,15 @@ def _like(bind: Bind, binder: ExpressionBinder, node: syntax.Like | syntax.Opera
     return bound
 
 
+def _prefix(bind: Bind, binder: ExpressionBinder, node: syntax.Prefix) -> Expr:
+    """Only a minus directly before a number belongs to it: -(2147483648) is a bigint, and -(-2147483648) overflows."""
+    bound, operand = bind(binder, node), bound_operand(binder, node.operand)
+    if node.op != "-" or not isinstance(bound, Const) or operand is None:
+        return bound
+    is_apart = isinstance(node.operand, syntax.Prefix) or "(" in binder.context.text[node.start : node.operand.start]
+    return operators.negation(binder.context, node, operand) if is_apart and operand.known_type.is_numeric else bound
+
+
 def _subscript(bind: Bind, binder: ExpressionBinder, node: syntax.Subscript) -> Expr:
     """A subscript of jsonb is the operator ``->``."""
 
@@ -194,6 +203,7 @@ _METHODS: Final[dict[type[syntax.Expression], Callable[[Bind, ExpressionBinder, 
     syntax.IsDistinct: _is_distinct,
     syntax.Like: _like,
     syntax.Operator: _like,
+    syntax.Prefix: _prefix,
     syntax.Subscript: _subscript,
 }
 
@@ -287,11 +297,12 @@ def _checked_key(current: AnyFunction, keys: GroupKeys, item: syntax.Expression,
         raise
 
 
-@LEVEL_1.replaces(WindowCalls.range_order)
-def _range_order(current: AnyFunction, windows: WindowCalls, node: syntax.Node, order: Sequence[SortKey]) -> Any:
-    if len(order) == 1 and order[0].expr.known_type.name == TIME.name:
-        LEVEL_1.refuse("RANGE with an offset for the type time")
-    return current(windows, node, order)
+@LEVEL_1.replaces(alternatives.unify_alternatives)
+def _unify_alternatives(
+    _: AnyFunction, context: StatementContext, node: syntax.Node, exprs: Sequence[Expr], what: str, first: int = 0
+) -> Any:
+    """Different string types become text, and so do different lengths of char(n)."""
+    return operators.unify(context, node, exprs, what)
 
 
 @LEVEL_1.replaces(WindowCalls.frame_offset)
@@ -299,6 +310,8 @@ def _frame_offset(
     current: AnyFunction, windows: WindowCalls, node: syntax.Node, mode: str, offset: Expr, order: Sequence[SortKey]
 ) -> Any:
     """A numeric sort key may have a float offset."""
+    if mode == "range" and order[0].expr.known_type.name == TIME.name:
+        LEVEL_1.refuse("RANGE with an offset for the type time")
     is_float = mode == "range" and offset.type is not None and offset.type.is_float and not used_rels(offset)
     if is_float and (kind := order[0].expr.known_type).name == NUMERIC.name:
         return operators.unify(windows.context, node, [offset, Const(kind, True, None)], "RANGE")[0][0]

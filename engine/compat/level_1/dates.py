@@ -2,6 +2,8 @@
 
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo
+from decimal import Decimal
+from fractions import Fraction
 from typing import Any, Final
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
@@ -103,6 +105,31 @@ def truncated(current: AnyFunction, unit: str, value: datetime, *zone: str) -> A
             return current(unit, value, *zone)
         unit = "century"
     return current(unit, value, *zone)
+
+
+@LEVEL_1.replaces(datetime_values.interval_part)
+def _interval_part(current: AnyFunction, field: str, value: Interval) -> Any:
+    """The quarter of negative months rounds down."""
+    if datetimes.unit_name(field) == "quarter":
+        return Decimal(int(current("month", value)) // 3 + 1)
+    return current(field, value)
+
+
+@LEVEL_1.replaces(datetimes.date_part)
+def _date_part(current: AnyFunction, field: str, value: Any) -> Any:
+    """A Julian date has 20 decimal places, and none at midnight."""
+    if datetimes.unit_name(field) != "julian" or isinstance(value, Infinite) or not isinstance(value, datetime):
+        return current(field, value)
+    clock = in_session_zone(value) if value.tzinfo else value
+    elapsed = ((clock.hour * 60 + clock.minute) * 60 + clock.second) * 1_000_000 + clock.microsecond
+    day, fraction = current(field, clock.date()), round(Fraction(elapsed * 10**20, 86_400_000_000))
+    return Decimal(f"{day}.{fraction:020}") if elapsed else day
+
+
+@LEVEL_1.replaces(datetimes.float_date_part)
+def _float_date_part(_: AnyFunction, field: str, value: Any) -> float | None:
+    part = _date_part(datetimes.date_part, field, value)
+    return None if part is None else float(part)
 
 
 class _StandardTime(tzinfo):

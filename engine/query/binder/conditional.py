@@ -9,6 +9,7 @@ from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.functions.conversions import comparison_types, convert, promoted, retyped
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Compare, Expr, null
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import OPERAND
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
@@ -30,7 +31,7 @@ def case(binder: ExpressionBinder, node: syntax.Case) -> Expr:
     results = [binder.bind(when.result) for when in node.whens]
     results.append(null() if node.default is None else binder.bind(node.default))
     _refuse_sets(binder, node, [*([] if operand is None else [operand]), *tested, *results], "CASE")
-    results, target = _unified(binder, node, results, "CASE")
+    results, target = _unified(binder, node, results, "CASE", first=-1)  # as in PostgreSQL, ELSE is first
 
     def cases(conditions: list[Expr]) -> Case:
         whens = tuple(zip(conditions, results[:-1], strict=True))
@@ -54,12 +55,12 @@ def _refuse_sets(binder: ExpressionBinder, node: syntax.Expression, parts: Seque
 
 
 def _unified(
-    binder: ExpressionBinder, node: syntax.Expression, args: list[Expr], what: str
+    binder: ExpressionBinder, node: syntax.Expression, args: list[Expr], what: str, first: int = 0
 ) -> tuple[list[Expr], SqlType]:
     """The alternatives with their common type, which is text if none has a type."""
     if not args:
         raise binder.context.error(node, f"{what} needs an argument", sqlstate.SYNTAX_ERROR)
-    args, target = operators.unify(binder.context, node, args, what)
+    args, target = unify_alternatives(binder.context, node, args, what, first)
     return (args, target) if target else ([operators.resolved(binder.context, node, a, TEXT) for a in args], TEXT)
 
 

@@ -6,13 +6,14 @@ its predicate. A deferrable constraint cannot be an arbiter.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.padding_keys import padded_definition
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.stored_names import bare_name
@@ -70,8 +71,9 @@ def _inferred(context: StatementContext, node: syntax.OnConflict, table: Table, 
     for element in node.elements:
         if element.operator_class is not None:
             raise context.unsupported(element, "an operator class in ON CONFLICT")
-    bound = [binder.bind(element.value) for element in node.elements]
-    conditions = () if node.index_where is None else tuple(conjuncts(binder.condition(node.index_where)))
+    bound = [_as_in_an_index(context, binder.bind, element.value) for element in node.elements]
+    where = None if node.index_where is None else _as_in_an_index(context, binder.condition, node.index_where)
+    conditions = () if where is None else tuple(conjuncts(where))
     columns = {expr.index for expr in bound if isinstance(expr, Column)}
     expressions = [expr for expr in bound if not isinstance(expr, Column)]
     found = []
@@ -85,6 +87,13 @@ def _inferred(context: StatementContext, node: syntax.OnConflict, table: Table, 
         if matched:
             found.append(index.as_key())
     return tuple(found)
+
+
+def _as_in_an_index(
+    context: StatementContext, bind: Callable[[syntax.Expression], Expr], node: syntax.Expression
+) -> Expr:
+    context.mixes_padding = False  # An index binds each expression in a context of its own.
+    return padded_definition(context, bind(node), is_key=True)
 
 
 def _unique_indexes(context: StatementContext, table: Table) -> Iterable[IndexDef]:

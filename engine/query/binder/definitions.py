@@ -17,6 +17,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
+from exdbsql.engine.query.semantics.padding_keys import padded_definition
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import Overrides, active_overrides, bind_stored, fallbacks, overriding
@@ -81,7 +82,8 @@ def new_expression(
         and (value.type.element or value.type).name == "record"
     ):
         raise context.error(node, "an index column cannot have the pseudo-type record", INVALID_TABLE_DEFINITION)
-    return context, node, collate_definition(value, table, rel)
+    value = collate_definition(value, table, rel)
+    return context, node, padded_definition(context, value, is_key=place == "an index expression")
 
 
 @text_cache(256)
@@ -139,7 +141,7 @@ def is_corrected(table: Table, definition: IndexDef, dictionary: Dictionary) -> 
 
     def operations(text: str, overrides: Overrides | None) -> list[str]:
         with overriding(overrides):
-            _, _, expr = new_expression(text, dictionary, table, 1, "a definition")
+            _, _, expr = new_expression(text, dictionary, table, 1, "an index expression")
         return [part.template for part in walk(expr) if isinstance(part, Call) and part.template != "{0}"]
 
     for (text, _), fallback in product(index_expressions(definition), fallbacks()):

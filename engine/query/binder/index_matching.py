@@ -41,6 +41,7 @@ from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.parser.lexical import find_literals
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.padding_keys import padded_definition
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.errors import Error
@@ -127,6 +128,7 @@ def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[Stateme
     context.next_rel = REL + 1
     node = selected(parsed)
     expr = rewrite(ExpressionBinder(context, scope, QueryBinder(context), "an index").bind(node), preset_option)
+    expr = padded_definition(context, expr, is_key=True)
     return context, operators.resolved(context, node, expr, TEXT) if expr.type is None else expr
 
 

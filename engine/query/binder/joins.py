@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.whole_rows import with_markers
-from exdbsql.engine.query.functions.conversions import common_type, convert
+from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
 from exdbsql.engine.query.ir.expressions import Coalesce, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import Join, Plan, used_rels
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, joined_source, renamed
 from exdbsql.schema import sqlstate
@@ -135,13 +136,22 @@ class JoinBinder:
     def _merged(self, node: syntax.Join, a: Visible, b: Visible) -> Visible:
         if node.kind == "full":
             sides = [replace(side.expr(), nullable=True) for side in (a, b)]  # Either side may have no row.
-            exprs, target = operators.unify(self._context, node, sides, "JOIN/USING")
+            exprs, target = unify_alternatives(self._context, node, sides, "JOIN/USING")
             return Visible(a.name, None, 0, Coalesce(target, True, tuple(exprs)))
         chosen = b if node.kind == "right" else a
         own, target = chosen.expr().type, common_type([a.expr().type, b.expr().type])
+        if own is not None and own.is_text and target is not None and target.is_text:
+            return self._merged_strings(node, a, b, chosen)
         if own is None or target is None or own.name == target.name or own.is_text or target.is_integer:
             return chosen
         return Visible(a.name, None, 0, convert(replace(chosen.expr(), nullable=True), target))
+
+    def _merged_strings(self, node: syntax.Join, a: Visible, b: Visible, chosen: Visible) -> Visible:
+        sides = [replace(side.expr(), nullable=True) for side in (a, b)]
+        exprs, target = unify_alternatives(self._context, node, sides, "JOIN/USING")
+        if target is None or target.name == chosen.expr().known_type.name:
+            return chosen
+        return Visible(a.name, None, 0, retyped(exprs[chosen is b], target))
 
 
 def _made_optional(scope: Scope, plan: Plan, relations: Sequence[Source], sources: Sequence[Source]) -> Plan:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from decimal import Decimal
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder import field_domains, records, rows, texts
@@ -22,6 +23,13 @@ _SHORT: Final = 16
 _ARITHMETIC: Final = frozenset("+-*/%")
 _BITWISE: Final = {"&": "({0} & {1})", "|": "({0} | {1})", "#": "({0} ^ {1})"}
 _FUNCTIONS: Final = {"^": "power", "^@": "starts_with"}
+_NEGATED_LIMITS: Final = {
+    2**31: Const(INTEGER, False, -(2**31)),
+    -(2**31): Const(BIGINT, False, 2**31),
+    2**63: Const(BIGINT, False, -(2**63)),
+    -(2**63): Const(NUMERIC, False, Decimal(2**63)),
+}
+"""The integer literals whose type depends on their sign, each with its negation."""
 
 
 def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
@@ -106,7 +114,7 @@ def prefix(binder: ExpressionBinder, node: syntax.Prefix) -> Expr:
         return operators.call_of(context, node, registered, (arg,))
     match node.op:
         case "-":
-            return _lowest_integer(context, node.operand, arg) or operators.negation(context, node, arg)
+            return _negated_literal(context, node.operand, arg) or operators.negation(context, node, arg)
         case "+" if not is_extension_type(arg.type):
             return arg
         case "~" if arg.type is None:
@@ -122,12 +130,20 @@ def prefix(binder: ExpressionBinder, node: syntax.Prefix) -> Expr:
     raise operators.no_operator(context, node, node.op, (arg,))
 
 
-def _lowest_integer(context: StatementContext, node: syntax.Expression, bound: Expr) -> Expr | None:
-    """The minus belongs to the number: -2147483648 is an integer, though 2147483648 is none."""
-    if not isinstance(node, syntax.Number):
+def _negated_literal(context: StatementContext, node: syntax.Expression, bound: Expr) -> Expr | None:
+    """Minus signs belong to the number: -2147483648 is an integer, and -(-2147483648) is a bigint again."""
+    if isinstance(node, syntax.Number):
+        if bound.type != BIGINT and not (bound.type == NUMERIC and node.text == str(2**63)):
+            return None
+        value = context.literal_value(node)
+    elif isinstance(bound, Const) and bound.type in (INTEGER, BIGINT, NUMERIC) and _is_signed_integer(node):
+        value = bound.value
+    else:
         return None
-    if bound.type != BIGINT and not (bound.type == NUMERIC and node.text == str(2**63)):
-        return None
-    value = context.literal_value(node)
-    lowest = {2**31: INTEGER, 2**63: BIGINT}.get(value)
-    return None if lowest is None else Const(lowest, False, -int(value))
+    return _NEGATED_LIMITS.get(value)
+
+
+def _is_signed_integer(node: syntax.Expression) -> bool:
+    while isinstance(node, syntax.Prefix) and node.op == "-":
+        node = node.operand
+    return isinstance(node, syntax.Number) and node.text.isdigit()

@@ -16,19 +16,19 @@ from exdbsql.engine.query.binder.order_by import OrderBinder
 from exdbsql.engine.query.binder.select import SelectBinder
 from exdbsql.engine.query.binder.select_list import expanded
 from exdbsql.engine.query.binder.with_clause import CommonTable, CommonTables
-from exdbsql.engine.query.functions.conversions import is_padded, without_padding
-from exdbsql.engine.query.ir.expressions import Const, Expr
+from exdbsql.engine.query.ir.expressions import Const
 from exdbsql.engine.query.ir.plan import OutputColumn, Plan, SetOperation, Sort, Values, output_columns
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.outputs import convert_outputs, projected, settle
+from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_query
-from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values.session_zone import in_utc
 
 
@@ -93,18 +93,10 @@ class QueryBinder:
         columns = []
         for a, b in zip(columns_left, columns_right, strict=True):
             stand_ins = [Const(c.type, c.nullable, None) for c in (a, b)]
-            _, target = operators.unify(self.context, node, stand_ins, node.op)
+            _, target = unify_alternatives(self.context, node, stand_ins, node.op)
             columns.append(OutputColumn(a.name, target, a.nullable or b.nullable))
         types = [c.type for c in columns]
         left, right = convert_outputs(self.context, left, types), convert_outputs(self.context, right, types)
-        if node.op != "UNION" or not node.is_all:
-            trimmed = [_differ_in_padding(a.type, b.type) for a, b in zip(columns_left, columns_right, strict=True)]
-
-            def trim(row: list[Expr]) -> list[Expr]:
-                return [without_padding(e) if wanted else e for e, wanted in zip(row, trimmed, strict=True)]
-
-            if any(trimmed):
-                left, right = projected(self.context, left, trim), projected(self.context, right, trim)
         return SetOperation(node.op, node.is_all, left, right, tuple(columns))
 
     def _values(self, node: syntax.Values, parent: Scope | None) -> Plan:
@@ -116,7 +108,7 @@ class QueryBinder:
             raise self.context.error(node, "VALUES lists must all be the same length", sqlstate.SYNTAX_ERROR)
         columns = []
         for i in range(width):
-            unified, target = operators.unify(self.context, node, [row[i] for row in rows], "VALUES")
+            unified, target = unify_alternatives(self.context, node, [row[i] for row in rows], "VALUES")
             for row, expr in zip(rows, unified, strict=True):
                 row[i] = expr
             columns.append(OutputColumn(f"column{i + 1}", target, any(row[i].nullable for row in rows)))
@@ -135,9 +127,3 @@ def _selected(node: syntax.Values) -> syntax.Select:
     rows = syntax.DerivedTable(at, syntax.Alias(at, "*VALUES*", (), at), syntax.Values(at, rows=node.rows), False)
     star = syntax.Target(at, syntax.Star(at, (), at), None, at, at)
     return syntax.Select(at, None, node.order, node.limit, node.offset, node.with_ties, targets=[star], from_=[rows])
-
-
-def _differ_in_padding(left: SqlType | None, right: SqlType | None) -> bool:
-    """Whether a set operation compares two columns as char(n), and equal values may differ in trailing spaces."""
-    first = left or right
-    return first is not None and is_padded(first) and left != right

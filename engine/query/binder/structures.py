@@ -13,6 +13,7 @@ from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library.json_texts import is_json as text_is_json
 from exdbsql.engine.query.library.jsonb_reading import jsonb_path
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import CHAR, is_vector
@@ -45,7 +46,7 @@ def array(binder: ExpressionBinder, node: syntax.Array) -> Expr:
 
 def array_of_elements(binder: ExpressionBinder, node: syntax.Expression, elements: list[Expr]) -> Expr:
     """An array of bound elements."""
-    unified, target = operators.unify(binder.context, node, elements, "ARRAY")
+    unified, target = unify_alternatives(binder.context, node, elements, "ARRAY")
     if target is None:
         unified, target = [operators.resolved(binder.context, node, e, TEXT) for e in unified], TEXT
     slots = ", ".join(f"{{{i}}}" for i in range(len(unified)))

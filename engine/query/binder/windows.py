@@ -26,6 +26,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
 )
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
@@ -129,7 +130,7 @@ class WindowCalls:
         rest = [self._integer(node, a) for a in args[1:2]]
         result: SqlType = value.known_type.unconstrained
         if len(args) == 3:
-            unified, target = operators.unify(self.context, node, [value, args[2]], name)
+            unified, target = unify_alternatives(self.context, node, [value, args[2]], name)
             value, rest = unified[0], [*rest, unified[1]]
             result = target or result
         return WindowCall(name, (value, *rest), result, spec)
@@ -182,13 +183,13 @@ class WindowCalls:
             kind = "current" if bound.kind == "current row" else "unbounded" if offset is None else "offset"
             sides.append((kind, bound.kind == "preceding", offset))
         self._check_bounds(node, sides)
-        if mode == "range" and any(kind == "offset" for kind, _, _ in sides):
-            order = self.range_order(node, order)
+        has_distance = mode == "range" and any(kind == "offset" for kind, _, _ in sides)
+        converted = self._range_order(node, order) if has_distance else order
         bounds = [
             FrameBound(kind, before, self.frame_offset(node, mode, offset, order) if offset is not None else None)
             for kind, before, offset in sides
         ]
-        return order, WindowFrame(mode, bounds[0], bounds[1], node.exclude or "no others")
+        return converted, WindowFrame(mode, bounds[0], bounds[1], node.exclude or "no others")
 
     def _check_bounds(self, node: syntax.Node, sides: list[tuple[str, bool, Expr | None]]) -> None:
         (start, start_before, _), (end, end_before, _) = sides
@@ -204,8 +205,7 @@ class WindowCalls:
         if problem is not None:
             raise self.context.error(node, problem, sqlstate.WINDOWING_ERROR)
 
-    @overridable
-    def range_order(self, node: syntax.Node, order: tuple[SortKey, ...]) -> tuple[SortKey, ...]:
+    def _range_order(self, node: syntax.Node, order: tuple[SortKey, ...]) -> tuple[SortKey, ...]:
         if len(order) != 1:
             raise self.context.error(
                 node,

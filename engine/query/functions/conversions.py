@@ -6,7 +6,7 @@ text, and dates become timestamps. The registry says which other conversions nee
 away from zero, round floats half to even, and truncate text to the length of a varchar(n).
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext, folder_of
@@ -72,6 +72,22 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
         else:
             raise TypeError(f"{result} and {t}")
     return result
+
+
+def first_string_type(types: Sequence[SqlType | None]) -> SqlType | None:
+    """The type that strings, or arrays of strings, have as alternatives. Return None for other types.
+
+    They convert to each other implicitly, so PostgreSQL keeps the first. Only name does not convert to varchar and
+    char(n). A length remains if all have the same type.
+    """
+    known = [t for t in types if t is not None]
+    if not known or not all((t.element or t).is_text and t.is_array == known[0].is_array for t in known):
+        return None
+    first = known[0]
+    if all(t == first for t in types):
+        return first
+    name = next((t for t in known if (t.element or t) == NAME), None)
+    return first.unconstrained if name is None or (first.element or first) == TEXT else name
 
 
 def _common_record(left: SqlType, right: SqlType) -> SqlType:
@@ -239,6 +255,15 @@ def is_padded(t: SqlType) -> bool:
 
 def _trim_elements(array: Array) -> Array:
     return map_array(array, lambda text: text.rstrip(" "))
+
+
+def unpadded_rows(rows: Sequence[tuple[Any, ...]], places: Collection[int]) -> Sequence[tuple[Any, ...]]:
+    """Rows whose char(n) values, or arrays of them, are converted to text at these positions."""
+
+    def trim(value: Any) -> Any:
+        return _trim_elements(value) if isinstance(value, Array) else value and value.rstrip(" ")
+
+    return [tuple(trim(v) if at in places else v for at, v in enumerate(row)) for row in rows] if places else rows
 
 
 def without_padding(expr: Expr) -> Expr:

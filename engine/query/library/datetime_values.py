@@ -8,7 +8,7 @@ from collections.abc import Callable
 from decimal import ROUND_HALF_EVEN, Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.runtime.datetimes import DAY_UNITS, date_trunc, truncated_in_zone, unit_name
+from exdbsql.engine.query.runtime.datetimes import DAY_UNITS, ZONE_FIELDS, date_trunc, truncated_in_zone, unit_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import EXACT
@@ -58,7 +58,7 @@ def interval_part(field: str, value: Interval) -> Decimal:
         case "month":
             return Decimal(months)
         case "quarter":
-            return Decimal(months // 3 + 1)
+            return Decimal(_truncated(months, 3)[0] + 1)
         case "year":
             return Decimal(years)
         case "decade":
@@ -76,9 +76,7 @@ def interval_part(field: str, value: Interval) -> Decimal:
     raise DataError(f'unit "{field}" not recognized for type interval', sqlstate=_INVALID)
 
 
-_FIELDS_OF_MOMENTS: Final = frozenset(
-    {"dow", "doy", "isodow", "isoyear", "julian", "week", "timezone", "timezone_hour", "timezone_minute"}
-)
+_FIELDS_OF_MOMENTS: Final = frozenset({"dow", "doy", "isodow", "isoyear", "julian", "week", *ZONE_FIELDS})
 
 
 def _truncated(number: int, unit: int) -> tuple[int, int]:
@@ -104,8 +102,8 @@ def trunc_interval(unit: str, value: Interval) -> Interval:
         return Interval(value.months, value.days)
     if unit in months:
         return Interval(_truncated(value.months, months[unit])[0] * months[unit])
-    if unit == "week":
-        raise NotSupportedError('unit "week" is not supported for type interval')
+    if unit == "week" or unit in ZONE_FIELDS:
+        raise NotSupportedError(f'unit "{unit}" is not supported for type interval')
     raise DataError(f'unit "{unit}" not recognized for type interval', sqlstate=_INVALID)
 
 

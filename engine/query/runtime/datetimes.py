@@ -3,11 +3,11 @@
 import datetime
 from collections.abc import Callable
 from decimal import Decimal
-from fractions import Fraction
 from functools import lru_cache
 from operator import attrgetter
 from typing import Any, Final
 
+from exdbsql.engine.query.runtime.arithmetic import numeric_divide
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
@@ -109,10 +109,11 @@ def float_date_part(field: str, value: Any) -> float | None:
     return None if part is None else float(part)
 
 
+ZONE_FIELDS: Final = ("timezone", "timezone_hour", "timezone_minute")
 _MONOTONIC_FIELDS: Final = {"year", "isoyear", "decade", "century", "millennium", "julian", "epoch"}
 _TIME_FIELDS: Final = {"hour", "minute", "second", "millisecond", "microsecond", "epoch"}
 _DATE_FIELDS: Final = {"year", "month", "day", "dow", "isodow", "doy", "week", "quarter", "isoyear"} | {
-    *("century", "decade", "millennium", "julian", "timezone", "timezone_hour", "timezone_minute"),
+    *("century", "decade", "millennium", "julian", *ZONE_FIELDS),
     "epoch",
 }
 DAY_UNITS: Final = frozenset(_TRUNCATIONS) - _TIME_FIELDS
@@ -144,8 +145,7 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
         case "julian":
             day = moment.toordinal() + 1721425
             elapsed = ((moment.hour * 60 + moment.minute) * 60 + moment.second) * 1_000_000 + moment.microsecond
-            fraction = round(Fraction(elapsed * 10**20, 86_400_000_000))
-            return Decimal(f"{day}.{fraction:020}" if elapsed else day)
+            return EXACT.add(day, numeric_divide(elapsed, 86_400_000_000)) if has_time else Decimal(day)
         case "timezone" | "timezone_hour" | "timezone_minute":
             if moment.tzinfo is None:
                 raise NotSupportedError(f'unit "{field}" is not supported for this type')
@@ -163,6 +163,8 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
 def date_trunc(unit: str, value: datetime.datetime) -> datetime.datetime:
     """A timestamp cut to a unit."""
     if unit not in _TRUNCATIONS and (unit := unit_name(unit)) not in _TRUNCATIONS:
+        if unit in ZONE_FIELDS:
+            raise NotSupportedError(f'unit "{unit}" is not supported for this type')
         raise DataError(f'unit "{unit}" not recognized for this type', sqlstate="22023")
     if type(value) is not _Moment and isinstance(value, Infinite):
         return value

@@ -22,6 +22,7 @@ from exdbsql.engine.query.ir.statements import (
 from exdbsql.engine.query.library import icu
 from exdbsql.engine.query.semantics.collation_derivation import COLLATE, Collations, has_icu_column, is_collatable
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.padding_keys import has_mixed_padding, with_padding_keys
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import Table
@@ -34,7 +35,7 @@ _HYPOTHETICAL_SETS: Final = ("rank", "dense_rank", "percent_rank", "cume_dist")
 
 
 def collate_statement(context: StatementContext, body: T, ctes: tuple[tuple[int, p.Plan | Change], ...] = ()) -> T:
-    """Apply collations to a plan or a change. `ctes` are the common table expressions that it does not contain."""
+    """Apply collations and padding keys to a plan or a change. `ctes` are the CTEs that it does not contain."""
     parts = body, *(part for _, part in ctes)
     nodes = [node for part in parts for node in p.walk(as_tuple(part))]
     tables = {node.rel: context.dictionary.table(node.table) for node in nodes if isinstance(node, p.Scan)}
@@ -43,11 +44,12 @@ def collate_statement(context: StatementContext, body: T, ctes: tuple[tuple[int,
             tables[part.row.row_rel] = part.row.table
         if isinstance(part, Insert) and part.conflict is not None:
             tables[part.conflict.old_rel] = tables[part.conflict.excluded_rel] = part.row.table
-    if not any(map(has_icu_column, tables.values())) and not any(map(_is_clause, nodes)):
-        return body
-    plans = {number: part if isinstance(part, p.Plan) else _returned(part) for number, part in ctes}
-    result: T = _Rewriter(Collations(nodes, tables, plans), context).apply(body)
-    return result
+    if any(map(has_icu_column, tables.values())) or any(map(_is_clause, nodes)):
+        plans = {number: part if isinstance(part, p.Plan) else _returned(part) for number, part in ctes}
+        body = _Rewriter(Collations(nodes, tables, plans), context).apply(body)
+    if has_mixed_padding(nodes):
+        body = with_padding_keys(context, body, nodes)
+    return body
 
 
 def collate_definition(expr: Expr, table: Table | None, rel: int) -> Expr:

@@ -72,6 +72,7 @@ class StatementContext:
 
     Attributes:
         only_checks: the plan of a stored view is made only to validate the view or to find its columns.
+        mixes_padding: an expression chooses among char(n) values whose padding can differ.
         layout: set if the text is the sample of one with lists. Their collections count as the last `literals`.
         lifted_values: the values of the text that the sample stands for.
         found_lists, used_lists: the lists that the binder has met, and those that it could extend.
@@ -100,6 +101,7 @@ class StatementContext:
     pin_literals: bool = False
     only_checks: bool = False
     has_queries_in_from: bool = False
+    mixes_padding: bool = False
     name_log: NameLog | None = None
     layout: Layout | None = None
     lifted_values: Sequence[Any] = ()

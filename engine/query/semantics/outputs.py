@@ -58,7 +58,9 @@ def convert_outputs(context: StatementContext, plan: Plan, types: Sequence[SqlTy
             return replace(plan, exprs=tuple(exprs), columns=_retyped(plan.columns, exprs))
         case Values():
             rows = tuple(tuple(_converted(context, e, t) for e, t in zip(row, types, strict=True)) for row in plan.rows)
-            columns = _retyped(plan.columns, rows[0])
+            # The first row may have a narrower type than its column.
+            changed = zip(columns, _retyped(columns, rows[0]), types, strict=True)
+            columns = tuple(old if t in (None, old.type) else new for old, new, t in changed)
             nullable = [any(row[i].nullable for row in rows) for i in range(len(columns))]
             return replace(
                 plan, rows=rows, columns=tuple(replace(c, nullable=n) for c, n in zip(columns, nullable, strict=True))
@@ -67,7 +69,7 @@ def convert_outputs(context: StatementContext, plan: Plan, types: Sequence[SqlTy
             if any(c.type is not None and t is not None and c.type != t for c, t in zip(columns, types, strict=False)):
                 return _wrapped(context, plan, types)
             left, right = convert_outputs(context, plan.left, types), convert_outputs(context, plan.right, types)
-            new = tuple(replace(c, type=o.type) for c, o in zip(columns, output_columns(left), strict=False))
+            new = tuple(replace(c, type=c.type or o.type) for c, o in zip(columns, output_columns(left), strict=False))
             return replace(plan, left=left, right=right, columns=new)
         case Sort() | Limit() | LimitWithTies() | Cut() | Distinct():
             if any(c.type is not None and t is not None and c.type != t for c, t in zip(columns, types, strict=False)):

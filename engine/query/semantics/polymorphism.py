@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
+from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type, first_string_type
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC, is_polymorphic
@@ -61,7 +61,7 @@ def polymorphism(declared: Sequence[SqlType], given: Sequence[SqlType | None]) -
                 bounds[_is_compatible(kind)].append(element)
             (compatible if _is_compatible(kind) else same).append(element.unconstrained)
     try:
-        common = common_type(compatible) or TEXT
+        common = first_string_type(compatible) or common_type(compatible) or TEXT
     except TypeError:
         return None
     first = same[0] if same else None

@@ -1,0 +1,26 @@
+"""The type of a value that has several sources: CASE, COALESCE, GREATEST, ARRAY, VALUES and set operations.
+
+The rules are those of PostgreSQL's manual, section 10.5. They differ from `common_type` only among the string types.
+"""
+
+from collections.abc import Sequence
+
+from exdbsql.engine.query.functions.conversions import first_string_type
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BPCHAR, SqlType
+
+
+@overridable
+def unify_alternatives(
+    context: StatementContext, node: syntax.Node, exprs: Sequence[Expr], what: str, first: int = 0
+) -> tuple[list[Expr], SqlType | None]:
+    """Like `operators.unify`, but strings take the first type. The expression at `first` counts as the first."""
+    target = first_string_type([exprs[first].type, *(e.type for e in exprs)])
+    if target is None:
+        return operators.unify(context, node, exprs, what)
+    context.mixes_padding |= (target.element or target) == BPCHAR
+    return [operators.coerced(context, node, e, target) for e in exprs], target
