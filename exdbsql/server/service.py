@@ -16,7 +16,7 @@ import asyncio
 import atexit
 import contextlib
 import errno
-import multiprocessing.util
+import multiprocessing
 import socket
 import threading
 from collections.abc import Callable, Mapping
@@ -112,7 +112,7 @@ class SqlService:
             self._thread.join()
             raise
         self.time_slices.start()
-        atexit.register(self._before_exit)
+        atexit.register(self._stop_at_exit)
 
     def after_fork(self) -> None:
         """In a forked process: have neither the port nor the clients."""
@@ -150,20 +150,14 @@ class SqlService:
         Args:
             stop_listener: ends a listener that runs in the service's loop. It is called after the last statement.
         """
-        atexit.unregister(self._before_exit)
+        atexit.unregister(self._stop_at_exit)
         if self._thread.is_alive():
             asyncio.run_coroutine_threadsafe(self._close(CLOSING_TIMEOUT_S), self.loop).result()
             self._end_threads(stop_listener)
 
-    def _before_exit(self) -> None:
-        """Apply rule 5. Do it after `multiprocessing` has waited for its children, which may be clients."""
-        if multiprocessing.util.is_exiting():
-            self._stop_at_exit()
-        else:
-            multiprocessing.util.Finalize(None, self._stop_at_exit, exitpriority=-1)
-
     def _stop_at_exit(self) -> None:
-        if self._thread.is_alive():
+        """Apply rule 5, unless `multiprocessing` will still wait for children, which may be clients."""
+        if self._thread.is_alive() and all(child.daemon for child in multiprocessing.active_children()):
             with contextlib.suppress(TimeoutError):  # a blocked loop must not prevent the exit
                 asyncio.run_coroutine_threadsafe(self._close(EXIT_TIMEOUT_S), self.loop).result(CLOSING_TIMEOUT_S)
                 self._end_threads()
