@@ -9,7 +9,7 @@ from typing import Final
 from exdbsql.engine.query.ir.expressions import Call, Compare
 from exdbsql.engine.query.library.datetime_values import in_zone, period_finder
 from exdbsql.engine.query.runtime.arithmetic import round_float
-from exdbsql.schema.base.overrides import active_overrides
+from exdbsql.engine.query.runtime.datetimes import date_trunc
 from exdbsql.schema.values.interval_arithmetic import add_multiple
 from exdbsql.schema.values.jsonb import MISSING, Jsonb
 
@@ -43,9 +43,10 @@ def fused(call: Call) -> Call:
         return replace(call, template=_INLINED[call.template])
     match call:
         case Call(template="date_trunc({0}, {1})", args=(unit, Call(args=(zone, value), names=((_, function),)))):
-            if function is in_zone and active_overrides() is None:  # constant folding makes the finder once
-                names, nullable = (("period_finder", period_finder),), unit.nullable or zone.nullable
-                finder = Call(None, nullable, "date_trunc", "period_finder({0}, {1})", (unit, zone), names=names)
+            if function is in_zone:  # constant folding makes the finder once
+                names = (("period_finder", period_finder), ("date_trunc", date_trunc))
+                template, nullable = "period_finder({0}, {1}, date_trunc)", unit.nullable or zone.nullable
+                finder = Call(None, nullable, "date_trunc", template, (unit, zone), names=names)
                 return replace(call, template="{0}({1})", args=(finder, value))
     at, templates = _FUSED.get(call.template, (0, {}))
     inner = call.args[at] if templates else None

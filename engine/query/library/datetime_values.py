@@ -8,7 +8,7 @@ from collections.abc import Callable
 from decimal import ROUND_HALF_EVEN, Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.runtime.datetimes import DAY_UNITS, ZONE_FIELDS, date_trunc, truncated_in_zone, unit_name
+from exdbsql.engine.query.runtime.datetimes import DAY_UNITS, ZONE_FIELDS, truncated_in_zone, unit_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import EXACT
@@ -219,11 +219,13 @@ def _clock(name: str) -> WallClock | None:
 
 
 @text_cache(16)
-def period_finder(unit: str, zone: str) -> Callable[[datetime.datetime], datetime.datetime]:
+def period_finder(
+    unit: str, zone: str, date_trunc: Callable[[str, datetime.datetime], datetime.datetime]
+) -> Callable[[datetime.datetime], datetime.datetime]:
     """The function ``date_trunc(unit, value AT TIME ZONE zone)``. Only that function raises errors.
 
     A day in UTC touches two local days. For units of whole days, the function remembers the local midnight and the
-    results before and after it.
+    results before and after it. `date_trunc` comes from the generated code, where overrides may replace it.
     """
     clock = _clock(zone) if unit_name(unit) in DAY_UNITS else None
     days: dict[int, tuple[datetime.datetime, datetime.datetime, datetime.datetime]] = {}

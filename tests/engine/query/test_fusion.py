@@ -1,10 +1,13 @@
 """Fused and inlined calls give the results of the separate ones."""
 
 from contextlib import closing
+from datetime import datetime
 
 import pytest
 
 import exdbsql
+from exdbsql.engine.compat.rules import LEVEL_1_RULES
+from exdbsql.schema.base.overrides import overriding
 
 MOMENTS = """
 CREATE TABLE t AS SELECT start + step * interval '30 minutes' - early AS at
@@ -36,6 +39,14 @@ def test_a_bad_unit_or_zone_fails_only_with_a_value(con, unit, zone):
     assert con.execute(sql + "NULL").fetchall() == [(None,)]
     with pytest.raises(exdbsql.DataError, match="not recognized"):
         con.execute(sql + "NOT NULL")
+
+
+def test_an_override_of_date_trunc_applies(con):
+    with overriding(LEVEL_1_RULES):
+        rows = con.execute(
+            "SELECT min(date_trunc('decade', (at - interval '5 years') AT TIME ZONE 'UTC')) FROM t WHERE isfinite(at)"
+        )
+        assert rows.fetchall() == [(datetime(1, 1, 1),)]
 
 
 def test_letter_case(con):
