@@ -458,6 +458,8 @@ class Transaction(Reads):
                 self.later = self.later or (self.snapshot, self.position)
                 self.snapshot, self.position = snapshot, position
             self._valid_length = length = len(self._undo)
+            if nested and self._statement_start == length - 1:
+                self._statement_start = length  # no `end_statement` may follow, and the next statement must not undo it
             if waivers:
                 self.waivers = self.waivers or []
                 self.waivers += [(length, *waiver[1:]) for waiver in waivers]
