@@ -112,11 +112,11 @@ class ChangeCompiler:
             lines += insert
         else:
             old, excluded, key = self.module.name("old"), self.module.name("excluded"), self.module.name("key")
+            arbiters = self.module.bind("arbiters", tuple(k.name for k in conflict.arbiters))
             if conflict.arbiters == (table.primary_key,):
                 lines += [f"{key} = {self._key_of(change.row)}", f"{old} = {self._get(table.name, key)}"]
-                insert = self._write(change.row, key, "None", "row")
+                insert = [f"note_arbiters(txn, {store}, {arbiters})", *self._write(change.row, key, "None", "row")]
             else:
-                arbiters = self.module.bind("arbiters", tuple(k.name for k in conflict.arbiters))
                 lines.append(f"{key}, {old} = find_conflict(txn, {store}, {arbiters}, row) or (None, None)")
             skip = f"return {'[]' if change.returning else 0}"
             body = Frame(self.module, [f"{excluded} = row"], {conflict.old_rel: old, conflict.excluded_rel: excluded})

@@ -57,12 +57,17 @@ def apply_merge(txn: Transaction, store: TableStore, actions: Iterable[tuple[str
             txn.delete(store, key)
 
 
+def note_arbiters(txn: Transaction, store: TableStore, arbiters: tuple[str, ...]) -> None:
+    """Record the keys that ON CONFLICT consults. A concurrent insert of the value is then a retryable conflict."""
+    if (store.name, arbiters) not in txn.arbiters:
+        txn.arbiters |= {(store.name, arbiters)}
+
+
 def find_conflict(
     txn: Transaction, store: TableStore, arbiters: tuple[str, ...], row: tuple[Any, ...]
 ) -> tuple[Any, tuple[Any, ...]] | None:
     """The (key, row) that the transaction sees and `row` conflicts with on one of the keys (none given: on any)."""
-    if (store.unique_indexes or store.exclusions) and (store.name, arbiters) not in txn.arbiters:
-        txn.arbiters |= {(store.name, arbiters)}  # a concurrent insert of the value is then a retryable conflict
+    note_arbiters(txn, store, arbiters)
     primary = store.definition.primary_key
     if primary is not None and (not arbiters or primary.name in arbiters):
         assert store.key_of is not None
@@ -155,6 +160,7 @@ def insert_or_update(
 NAMES: Final[dict[str, object]] = {
     f.__name__: f
     for f in (
+        note_arbiters,
         find_conflict,
         lock_conflicting,
         locked_conflict,

@@ -100,6 +100,18 @@ def test_a_duplicate_key_fails_in_its_statement(one, two, blocked):
     assert state_of(result) == "23505"
 
 
+@pytest.mark.parametrize("rows", ["(1)", "(1), (2)"])
+@pytest.mark.parametrize("action", ["DO NOTHING", "(id) DO NOTHING", "(id) DO UPDATE SET n = 1"])
+def test_on_conflict_cannot_see_a_newer_primary_key(one, two, blocked, rows, action):
+    one.execute("CREATE TABLE keyed (id integer PRIMARY KEY, n integer)")
+    one.commit()
+    one.execute("INSERT INTO keyed VALUES (1)")
+    two.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    result = blocked(two, f"INSERT INTO keyed VALUES {rows} ON CONFLICT {action} RETURNING id")
+    one.commit()
+    assert state_of(result) == "40001"
+
+
 def test_repeatable_read_fails_after_the_wait(one, two, blocked):
     one.execute(INCREMENT)
     two.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
