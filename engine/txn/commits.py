@@ -142,7 +142,8 @@ def check_commit(
                 constraints.check_reservations(store, writes, holder)
     # Conflicts come first, as in certification, because a retry may meet no violation.
     if (has_node_local_rows or not is_proven) and links.outgoing:
-        check_references(links, changes, snapshot if has_one_snapshot else None, holder, waivers_of(transaction))
+        known, runs_again = snapshot if has_one_snapshot else None, not transaction.defers_key_change
+        check_references(links, changes, known, holder, waivers_of(transaction), runs_again=runs_again)
 
 
 def check_replaced_tables(transaction: Transaction) -> None:

@@ -185,6 +185,8 @@ def _act(transaction: "Transaction", links: ForeignKeyGraph, reference: Referenc
             continue
         if action is ReferentialAction.NO_ACTION:
             left.update(values)
+            if values is changed:
+                note_key_change(transaction, reference)
             continue
         children = reference.children_seen(transaction, values)
         if not children:
@@ -201,6 +203,12 @@ def _act(transaction: "Transaction", links: ForeignKeyGraph, reference: Referenc
             change()
         if action is ReferentialAction.SET_DEFAULT:  # the default may be the removed value
             check_children(transaction, reference, values)
+
+
+def note_key_change(transaction: "Transaction", reference: Reference) -> None:
+    """Record that an UPDATE under NO ACTION has removed a referenced value, if the commit could take it for a DELETE."""
+    if transaction.deferral.is_deferred(reference.key) and reference.key.on_delete is not ReferentialAction.NO_ACTION:
+        transaction.defers_key_change = True
 
 
 def other_owner(

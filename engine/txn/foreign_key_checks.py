@@ -47,7 +47,7 @@ def reference_violation(
             if the constraint cannot be deferred.
         waivers: the values to ignore.
         runs_again: the changes are those of a transaction, whose actions would see more at another try. Rows that
-            another node has shipped are what they are.
+            another node has shipped are what they are. See also `Transaction.defers_key_change`.
     """
     if not links:
         return None

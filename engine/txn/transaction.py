@@ -99,6 +99,8 @@ class Transaction(Reads):
         began_during_ddl: whether its snapshot may have constraints that its plans do not know.
         shares_snapshot: whether it has exported or imported a snapshot.
         has_one_snapshot: whether `refresh` has never moved the snapshot.
+        defers_key_change: whether a row that still references a removed value may be due to an UPDATE under a deferred
+            NO ACTION. Running the transaction again would not remove that row.
         has_savepoints: whether completed statements may be undone. Otherwise a fast path need not log its write.
         suspension: that of the innermost statement whose routine is running statements, or None.
         later: the snapshot and position that the routines of the running statement have reached, or None.
@@ -131,6 +133,7 @@ class Transaction(Reads):
     deferred_events: DeferredEvents | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
+    defers_key_change = False
     _statement_start = _valid_length = 0
     _checks_wanted = False
 

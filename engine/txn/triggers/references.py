@@ -5,7 +5,14 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.foreign_key_actions import Gone, changed_children, check_children, check_parents, other_owner
+from exdbsql.engine.txn.foreign_key_actions import (
+    Gone,
+    changed_children,
+    check_children,
+    check_parents,
+    note_key_change,
+    other_owner,
+)
 from exdbsql.engine.txn.foreign_keys import Reference
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
 from exdbsql.engine.txn.waivers import is_enforced, waive
@@ -88,6 +95,8 @@ def _act_and_check(statement: "TriggeredStatement", incoming: Sequence[Reference
         elif action is ReferentialAction.NO_ACTION:
             if not txn.deferral.is_deferred(reference.key):
                 to_check.append((reference, gone))
+            elif not deletes:
+                note_key_change(txn, reference)
         elif action is ReferentialAction.RESTRICT:
             for value, _, _ in reference.children_seen(txn, gone):
                 raise reference.remaining_child(value)
