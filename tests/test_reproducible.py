@@ -55,7 +55,8 @@ for options in ([], [], ["--hypothesis-profile=soak"], ["--hypothesis-profile=so
 
 @pytest.mark.slow
 def test_two_runs_draw_the_same_and_two_of_a_soak_do_not(tmp_path: Path) -> None:
-    (tmp_path / "conftest.py").write_text((Path(__file__).parent / "conftest.py").read_text())
+    for name in ("conftest.py", "hang_watchdog.py"):
+        (tmp_path / name).write_text(Path(__file__).with_name(name).read_text())
     (tmp_path / "test_draws.py").write_text(DRAWS)
     plugins = ["-p", "no:cacheprovider", "-p", "_hypothesis_pytestplugin"]
     command = [sys.executable, "-c", RUNS, "-q", "-s", *plugins, str(tmp_path)]
