@@ -33,7 +33,16 @@ LEVEL_2_DDL: Final = 2
 COLUMN_BATCHES: Final = 2
 """Snapshots that store rows by column."""
 
-SUPPORTED_LEVEL: Final = 2
+LEVEL_3_DDL: Final = 3
+"""Definitions that a node of level 2 cannot read or applies differently."""
+
+STORED_INDEX_KEYS: Final = 3
+"""Entries and snapshots that carry the computed index keys of their rows."""
+
+LOCK_EPOCHS: Final = 3
+"""Commits that name the epoch of their locks, and the entries that end epochs."""
+
+SUPPORTED_LEVEL: Final = 3
 """The highest level of this version. A level includes all lower ones."""
 
 VERSION: Final = f"{version('exdbsql')}+level{SUPPORTED_LEVEL}"

@@ -21,6 +21,8 @@ from waiting import eventually
 COMMIT = "e820670"
 LEVEL_1_COMMIT = "2b5eeb6c"
 """The release of feature level 1, which has row locks but no weak table locks."""
+LEVEL_2_COMMIT = "9c5b04e6"
+"""The latest release, of feature level 2."""
 ROOT = Path(__file__).parent.parent
 
 

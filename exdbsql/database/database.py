@@ -11,7 +11,7 @@ from time import monotonic
 from typing import Final, Self
 
 from exdbsql.backup.source import BackupSource
-from exdbsql.cluster.features import LEVEL_2_DDL
+from exdbsql.cluster.features import LEVEL_2_DDL, LEVEL_3_DDL
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.cache_budget import CacheBudget
 from exdbsql.commands.statement_cache import DdlText, StatementCache
@@ -265,7 +265,7 @@ class Database:
         return is_member and not self.engine.commit_lock.locked()
 
     def _admit_ddl(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> Overrides | None:
-        """Activate level 2 for a new statement if possible. Return the overrides with which it runs.
+        """Activate the highest possible level for a new statement. Return the overrides with which it runs.
 
         Raises:
             NotSupportedError: a member has level 1, which lacks a feature of the statement.
@@ -273,6 +273,7 @@ class Database:
         replication = self.replication
         if replication is None:
             return active_overrides()
+        replication.prefer_level(LEVEL_3_DDL)
         replication.prefer_level(LEVEL_2_DDL)
         if replication.node.feature_level < LEVEL_2_DDL:
             feature = with_room(partial(level_2_feature, text, dictionary))
