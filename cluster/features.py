@@ -80,6 +80,10 @@ class MemberLevels:
         """The members that are known not to support `level`."""
         return sorted(member for member in members if self.known.get(member, level) < level)
 
+    def lowest(self, members: Iterable[int]) -> int:
+        """The highest level of this version that no member is known to lack."""
+        return min([SUPPORTED_LEVEL, *(self.known.get(member, SUPPORTED_LEVEL) for member in members)])
+
     def require(self, level: int, members: Iterable[int], feature: str) -> None:
         """Raise NotSupportedError unless all members support `level`."""
         reasons = [

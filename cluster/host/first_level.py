@@ -1,18 +1,18 @@
 """Activates the first feature level of a log, before any node of the cluster becomes ready.
 
-A new cluster starts at the current level, unless a member has announced a lower one. It does not wait for members that
+A new cluster starts at the lowest level that a member has announced. It does not wait for members that
 have not connected; the handshake refuses them if they turn out to be older. A log that already has commands gets the
 lowest level, so that its members can still be downgraded.
 
-The leader proposes the entry, because all members connect to it. Under a leader of an earlier version, each node of
-this version does.
+The leader proposes the entry, because all members connect to it. A leader of level 1 does not, so each node of this
+version then proposes it.
 """
 
 from collections.abc import Callable
 from functools import partial
 
 from exdbsql.cluster.core.entries import COMMAND
-from exdbsql.cluster.features import LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
+from exdbsql.cluster.features import LOWEST_LEVEL, MemberLevels
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.replica.status import ReplicaStatus
 
@@ -35,9 +35,9 @@ class FirstLevel:
         members = [member.node_id for member in status.members]
         if too_old := self._levels.below(LOWEST_LEVEL, members):
             return f"nodes {too_old} to be upgraded or removed: they do not support feature level {LOWEST_LEVEL}"
-        older = self._levels.below(SUPPORTED_LEVEL, members)
-        if not self._is_proposing and (status.leader == self._replica.core.id or status.leader in older):
-            level = SUPPORTED_LEVEL if not older and self._is_new() else LOWEST_LEVEL
+        passive = self._levels.below(LOWEST_LEVEL + 1, members)
+        if not self._is_proposing and (status.leader == self._replica.core.id or status.leader in passive):
+            level = self._levels.lowest(members) if self._is_new() else LOWEST_LEVEL
             self._is_proposing = True
             self._ask(partial(self._replica.submit_feature_level, level), self._settled)
         return "the feature level to be activated"

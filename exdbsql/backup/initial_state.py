@@ -14,7 +14,7 @@ from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.message_codec import configuration_to_wire
 from exdbsql.cluster.core.phases import NOBODY
 from exdbsql.cluster.core.ready import Saved, SnapshotData
-from exdbsql.cluster.features import LEVEL_2_DDL
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.replica.agreements import Agreements
 from exdbsql.cluster.replica.deduplication import Deduplicator
@@ -72,7 +72,7 @@ def _configuration(params: ClusterParams) -> Configuration:
 def _snapshot(backup: BackupFile) -> Iterator[bytes]:
     """What :meth:`~exdbsql.cluster.replica.replica.Replica.pieces` gives for a cluster without history."""
     agreements = Agreements()
-    agreements.feature_level = LEVEL_2_DDL  # the definitions and values may need it
+    agreements.feature_level = SUPPORTED_LEVEL  # the definitions and values may need it
     yield msgpack.packb([Deduplicator().to_wire(), agreements.to_wire(), _TERM])
     yield from Parts().chunks()
     yield from CommitRegistry().chunks()

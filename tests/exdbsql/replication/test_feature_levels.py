@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 
 import exdbsql as exdb
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.host.admission import Admission
 from waiting import eventually
 
@@ -33,20 +34,20 @@ def test_a_new_cluster_starts_at_the_current_level_without_all_members(tmp_path,
         cluster.start(0)
         cluster.start(1)
         cluster.ready()
-        assert [cluster.node(node).feature_level for node in (0, 1)] == [2, 2]
+        assert [cluster.node(node).feature_level for node in (0, 1)] == [SUPPORTED_LEVEL] * 2
         connection = cluster.connect(1)
         for statement in ("CREATE USER ann", "NOTIFY news", "CREATE TABLE u (a name)"):
             connection.execute(statement)
         connection.commit()
 
-        announced[2] = 1
+        announced[2] = 2
         cluster.start(2)
-        eventually(lambda: "node 2 supports only level 1" in reasons(cluster, 0), "the older node is refused")
+        eventually(lambda: "node 2 supports only level 2" in reasons(cluster, 0), "the older node is refused")
 
 
-@pytest.mark.parametrize("statement", ["ALTER CLUSTER UPGRADE", "CREATE TABLE u (a integer)"])
-def test_level_2_waits_for_all_members_and_a_statement(tmp_path, announced, statement):
-    announced[2] = 1
+@pytest.mark.parametrize(("older", "statement"), [(1, "ALTER CLUSTER UPGRADE"), (2, "CREATE TABLE u (a integer)")])
+def test_a_level_waits_for_all_members_and_a_statement(tmp_path, announced, older, statement):
+    announced[2] = older
     with nodes(tmp_path, (2, 1, 1), is_disk=True) as cluster:
         connection = cluster.connect(0)
         connection.autocommit = True
@@ -60,14 +61,14 @@ def test_level_2_waits_for_all_members_and_a_statement(tmp_path, announced, stat
         cluster.ready()
         for node in (2, 1, 0):
             cluster.crash(node)
-        assert cluster.start(0).supports_level(2)
+        assert cluster.start(0).supports_level(SUPPORTED_LEVEL)
         cluster.start(1)
         cluster.ready()
-        assert cluster.node(1).feature_level == 1
+        assert cluster.node(1).feature_level == older
         connection = cluster.connect(1)
         connection.autocommit = True
         connection.execute(statement)
-        assert cluster.node(1).feature_level == 2
+        assert cluster.node(1).feature_level == SUPPORTED_LEVEL
 
 
 def test_a_node_of_level_0_is_refused_before_a_cluster_forms(tmp_path, announced):
