@@ -56,25 +56,25 @@ class Token(NamedTuple):
         return self.kind is _SYMBOL and self.value in symbols
 
 
-STRING_CONTINUATION = r"[ \t\f]*+(?:--[^\n\r]*+)?[\n\r](?:\s|--[^\n\r]*+)*+"
+STRING_CONTINUATION = r"[ \t\f]*+(?:--[^\n\r]*+)?[\n\r](?>\s|--[^\n\r]*+)*+"
 """The pattern of what joins two quoted strings into one constant: white space with a line break."""
 
 OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`")
 
 _LETTER = r"(?:[A-Za-z_]|[^\x00-\x7f\s])"
-_NAME_TAIL = r"(?:[A-Za-z0-9_$]++|[^\x00-\x7f\s])*+"
+_NAME_TAIL = r"(?>[A-Za-z0-9_$]++|[^\x00-\x7f\s])*+"
 _SHORT_NAME = r'"[\ !\#-~]{1,63}+"(?!")'
 _LEXICON = re.compile(
-    rf"""(?: \s++ | --[^\r\n]*+ )*+ (?:
+    rf"""(?> \s++ | --[^\r\n]*+ )*+ (?:
       (?P<punctuation> [,()] | \.(?![0-9.]) | :: )
-    | (?P<name> {_SHORT_NAME} ) (?: \. (?P<member> {_SHORT_NAME} ) (?P<comma> , )?+ )?+
+    | (?P<name> {_SHORT_NAME} ) (?: \. (?P<member> {_SHORT_NAME} ) (?: (?P<comma> , ) | ) | )
     | (?P<word> (?![eEbBxXnN]'|[uU]&['"]) {_LETTER}{_NAME_TAIL} )
     | (?P<number> 0[xXoObB]\w+ | (?:[0-9][0-9_]*(?:\.(?!\.)[0-9_]*)?|\.[0-9][0-9_]*)(?:[eE][+-]?[0-9]+)? )
-    | (?P<string> [eE]'(?:[^'\\]++|\\.|'')*+' | (?:[bBxXnN]|[uU]&)?'(?:[^']++|'')*+' )
-    | (?P<quoted> (?:[uU]&)?"(?:[^"]++|"")*+" )
+    | (?P<string> [eE]'(?>[^'\\]++|\\.|'')*+' | (?:[bBxXnN]|[uU]&)?'(?>[^']++|'')*+' )
+    | (?P<quoted> (?:[uU]&)?"(?>[^"]++|"")*+" )
     | (?P<open> (?:[eEbBxXnN]|[uU]&)?['"] )
     | (?P<comment> /\* )
-    | (?P<dollar> \$(?:{_LETTER}(?:{_LETTER}|[0-9])*+)?\$ )
+    | (?P<dollar> \$(?:{_LETTER}(?>{_LETTER}|[0-9])*+)?\$ )
     | (?P<parameter> \$[0-9]+ | \? | (?<!:):[^\W\d]\w* )
     | (?P<operator> (?:[+*<>=~!@\#%^&|`]|-(?!-)|/(?!\*)){{2,63}} )
     | (?P<symbol> ::|:=|\.\.|. )
@@ -84,8 +84,8 @@ _LEXICON = re.compile(
 _SIGNS = re.compile(r"(?<=.)(?:[+-]|(?<=[-+*&|=<>])~|(?<==)%)+$")
 _MAX_GAP = 200
 _UESCAPE = re.compile(r"(?i)uescape\b")
-_NEXT_PART = re.compile(STRING_CONTINUATION + r"('(?:[^']|'')*+')")
-_NEXT_ESCAPED_PART = re.compile(STRING_CONTINUATION + r"('(?:[^'\\]|\\.|'')*+')", re.DOTALL)
+_NEXT_PART = re.compile(STRING_CONTINUATION + r"('(?>[^']|'')*+')")
+_NEXT_ESCAPED_PART = re.compile(STRING_CONTINUATION + r"('(?>[^'\\]|\\.|'')*+')", re.DOTALL)
 _COMMENT_EDGE = re.compile(r"/\*|\*/")
 _ESCAPE = re.compile(r"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|(.))", re.DOTALL)
 _WORD, _QUOTED_NAME, _SYMBOL = TokenKind.WORD, TokenKind.QUOTED_NAME, TokenKind.SYMBOL

@@ -25,10 +25,10 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-_BARE_WORDS = re.compile(r'\{[^{},"\\\s]++(?:,[^{},"\\\s]++)*+\}')
-_FLAT_ELEMENT = re.compile(r'"((?:[^"\\]++|\\.)*+)"|([^{},"\\\s]++)', re.DOTALL)
-_ELEMENT: Final = r'(?:"(?:[^"\\]++|\\.)*+"|[^{},"\\\s]++)'
-_FLAT = re.compile(rf"\{{{_ELEMENT}(?:,{_ELEMENT})*+\}}", re.DOTALL)
+_BARE_WORDS = re.compile(r'\{[^{},"\\\s]++(?>,[^{},"\\\s]++)*+\}')
+_FLAT_ELEMENT = re.compile(r'"((?>[^"\\]++|\\.)*+)"|([^{},"\\\s]++)', re.DOTALL)
+_ELEMENT: Final = r'(?:"(?>[^"\\]++|\\.)*+"|[^{},"\\\s]++)'
+_FLAT = re.compile(rf"\{{{_ELEMENT}(?>,{_ELEMENT})*+\}}", re.DOTALL)
 """One dimension without blanks, as drivers write it."""
 _BOUNDS = re.compile(r"\s*((?:\[\s*(?:[+-]?\d{1,99}\s*:)?\s*[+-]?\d{1,99}\s*\]\s*)+)=", re.ASCII)
 _BOUND = re.compile(r"\[\s*(?:([+-]?\d+)\s*:)?\s*([+-]?\d+)\s*\]")

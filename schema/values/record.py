@@ -18,9 +18,9 @@ from exdbsql.schema.values.conversion import shortened
 
 _SPACES: Final = " \t\n\r\v\f"
 _MUST_QUOTE: Final = re.compile(r'[(),"\\ \t\n\r\v\f]|\A\Z')
-_QUOTED: Final = r'"((?:[^"\\]++|\\.|"")*+)"'
-_FIELD: Final = re.compile(rf'(?:[^,)"\\]++|\\.|{_QUOTED})*+', re.DOTALL)
-_QUOTED_OR_ESCAPED: Final = re.compile(rf"{_QUOTED}|\\(.)", re.DOTALL)
+_IN_QUOTES: Final = r'(?>[^"\\]++|\\.|"")*+'
+_FIELD: Final = re.compile(rf'(?>[^,)"\\]++|\\.|"{_IN_QUOTES}")*+', re.DOTALL)
+_QUOTED_OR_ESCAPED: Final = re.compile(rf'"({_IN_QUOTES})"|\\(.)', re.DOTALL)
 _ESCAPED: Final = re.compile(r'[\\"](.)', re.DOTALL)
 
 

@@ -27,7 +27,7 @@ from exdbsql.schema.model.table import (
 from exdbsql.schema.syntax.nodes import Call
 from exdbsql.schema.types.type_names import stored_type_sql
 
-_CALL = re.compile(r'(?:\w+|"[^"]*"|\.)++\(.*\)')
+_CALL = re.compile(r'(?>\w+|"[^"]*"|\.)++\(.*\)')
 Constraint = UniqueKey | Check | ForeignKey
 
 

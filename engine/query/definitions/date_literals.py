@@ -36,7 +36,7 @@ from exdbsql.schema.values.array import Array
 _TEXTS = array_of(TEXT)
 _RANGES = re.compile(r"[\s{]*+[\[(][^,]*+,.*[\])][\s}]*+", re.DOTALL)
 _BOUND = re.compile(r'[^\[\](){},"]+')
-_TYPE_CLAUSE = re.compile(r"\balter (column )?+\S+ (set data )?type ")
+_TYPE_CLAUSE = re.compile(r"\balter (?>column )?+\S+ (set data )?type ")
 
 
 def with_iso_dates(text: str, dictionary: Dictionary) -> str:

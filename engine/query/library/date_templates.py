@@ -26,9 +26,9 @@ _FIELDS: Final = {
     **{spelling: field for field in _OTHERS for spelling in (field, field.lower())},
 }
 _PIECE: Final = re.compile(
-    rf"""(?P<modifier>FM|fm|TM|tm)?+
+    rf"""(?>(?P<modifier>FM|fm|TM|tm)?)
     (?: (?P<field>{"|".join(map(re.escape, sorted(_FIELDS, key=len, reverse=True)))}) (?:(?P<suffix>TH|th)|SP)?
-      | "(?P<quoted>(?:\\.|[^"])*+)"?
+      | "(?P<quoted>(?>\\.|[^"])*+)"?
       | (?:\\(?="))? (?P<character>.)
       | \Z )""",
     re.VERBOSE | re.DOTALL,

@@ -19,18 +19,18 @@ from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NUMERIC, SqlType
 
-_STRING: Final = r"'[^']*+(?:''[^']*+)*+'"
-_ESCAPED: Final = r"'[^'\\]*+(?:(?:''|\\\\)[^'\\]*+)*+'"
+_STRING: Final = r"'[^']*+(?>''[^']*+)*+'"
+_ESCAPED: Final = r"'[^'\\]*+(?>(?:''|\\\\)[^'\\]*+)*+'"
 """The strings after E that are lifted: those whose only escape is the doubled backslash, as drivers write them."""
-_NUMBER: Final = r"(?:[0-9]++(?:\.[0-9]*+)?+|\.[0-9]++)(?:[eE][+-]?[0-9]++)?+"
+_NUMBER: Final = r"(?:[0-9]++(?>\.[0-9]*+)?+|\.[0-9]++)(?>[eE][+-]?[0-9]++)?+"
 _PLAIN: Final = r"""[^'"0-9$./:-]*+"""
 _PIECE: Final = re.compile(
-    rf"""( {_PLAIN} (?: (?:
-          "(?<!&") [^"]*+ " (?: \." [^"]*+ " )?+
-        | \.(?![0-9]) | -(?!-) | /(?!\*) | : (?: :\w++\([0-9,\ ]++\) )?+
+    rf"""( {_PLAIN} (?> (?:
+          "(?<!&") [^"]*+ " (?> \." [^"]*+ " )?+
+        | \.(?![0-9]) | -(?!-) | /(?!\*) | : (?> :\w++\([0-9,\ ]++\) )?+
         | (?<=[^\W\d]) [0-9][\w$]*+
         | \$[0-9]++(?![\w$.])
-        | --[^\r\n]*+ | /\* (?: [^*/]++ | \*(?!/) | /(?!\*) )*+ \*/
+        | --[^\r\n]*+ | /\* (?> [^*/]++ | \*(?!/) | /(?!\*) )*+ \*/
     ) {_PLAIN} )*+ )
     (?: ( (?<![\w$.])(?<![^\x00-\x7f]) {_NUMBER} (?![\w$.])
         | (?: (?<![\w&]) {_STRING} | (?<=[\ (,=\[][eE]) {_ESCAPED} ) (?!\s*+(?:'|--)) )

@@ -35,9 +35,9 @@ MAX_FORMS: Final = 32
 
 _SIZE_STEP: Final = 16
 _FLAGS: Final = re.IGNORECASE | re.ASCII
-_WHEN: Final = r"""WHEN \(?(?:\w++|"\w++")(?:\.(?:\w++|"\w++"))?+ ="""
+_WHEN: Final = r"""WHEN \(?(?:\w++|"\w++")(?>\.(?:\w++|"\w++"))?+ ="""
 _START: Final = re.compile(rf"\b(?:(?P<items>IN\s*+\()|(?P<rows>VALUES\s*+\()|CASE (?P<cases>{_WHEN}))", _FLAGS)
-_CASTS: Final = r"(?:::\w++(?: varying| precision| with(?:out)? time zone)?+(?:\([0-9, ]++\))?+(?:\[\])?+)*+"
+_CASTS: Final = r"(?>::\w++(?> varying| precision| with(?:out)? time zone)?+(?>\([0-9, ]++\))?+(?>\[\])?+)*+"
 _CELL: Final = re.compile(
     r"\s*+((\()?\s*+(?:[-+]?[\x01-\x03]|N?\x04|\$([0-9]++)|NULL|TRUE|FALSE|DEFAULT|CURRENT_TIMESTAMP|NOW\(\)"
     r"|N?'(?:now|today|tomorrow|yesterday)')"  # these strings stay in the shape

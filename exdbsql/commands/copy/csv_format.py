@@ -61,7 +61,7 @@ def quick_reader(options: CopyOptions) -> Callable[[str], list[list[str]] | None
     quote, delimiter = re.escape(options.quote), re.escape(options.delimiter)
     some = "++" if not options.null else "*+"
     grammar = re.compile(
-        rf"(?:(?:{quote}(?:[^{quote}]++|{quote}{quote}){some}{quote}|[^{quote}{delimiter}\n]*+)[{delimiter}\n])*+"
+        rf"(?>(?:{quote}(?>[^{quote}]++|{quote}{quote}){some}{quote}|[^{quote}{delimiter}\n]*+)[{delimiter}\n])*+"
     )
     quoted_null = f"{options.quote}{options.null}{options.quote}"
 

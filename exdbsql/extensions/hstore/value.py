@@ -18,9 +18,9 @@ Pair = tuple[str, str | None]
 _LENGTH: Final = Struct("!i")
 _BLANKS: Final = r" \t\n\r\f"
 _GAP: Final = f"[{_BLANKS}]*+"
-_QUOTED: Final = r'"(?:[^"\\]++|\\.)*+"'
-_KEY: Final = rf'{_QUOTED}|(?!")(?:[^{_BLANKS}=\\]++|\\.)++'
-_VALUE: Final = rf'{_QUOTED}|(?:[^{_BLANKS}"\\]|\\.)(?:[^{_BLANKS},\\]++|\\.)*+'
+_QUOTED: Final = r'"(?>[^"\\]++|\\.)*+"'
+_KEY: Final = rf'{_QUOTED}|(?!")(?>[^{_BLANKS}=\\]++|\\.)++'
+_VALUE: Final = rf'{_QUOTED}|(?:[^{_BLANKS}"\\]|\\.)(?>[^{_BLANKS},\\]++|\\.)*+'
 _PAIR: Final = re.compile(rf"{_GAP}({_KEY}){_GAP}=>{_GAP}({_VALUE}){_GAP}(?:,|\Z)", re.DOTALL)
 _END: Final = re.compile(rf"{_GAP}\Z")
 _ESCAPED: Final = re.compile(r"\\(.)", re.DOTALL)

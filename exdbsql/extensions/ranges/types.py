@@ -20,11 +20,11 @@ _OIDS: Final = {
     "tstzmultirange": (4534, 6153), "datemultirange": (4535, 6155), "int8multirange": (4536, 6157),
 }  # fmt: skip
 _FLAGS: Final = re.ASCII | re.DOTALL | re.IGNORECASE
-_BOUND: Final = r'((?:[^"\\,)\]]++|\\.|"(?:[^"\\]++|\\.)*+")*+)'
+_BOUND: Final = r'((?>[^"\\,)\]]++|\\.|"(?>[^"\\]++|\\.)*+")*+)'
 _RANGE: Final = re.compile(rf"\s*+(?:empty|([\[(]){_BOUND},{_BOUND}([\])]))\s*+", _FLAGS)
 _OPENING: Final = re.compile(r"\s*+\{(\s*+\}\s*+\Z)?", _FLAGS)
 _SEPARATOR: Final = re.compile(r"(,)|\}\s*+\Z", _FLAGS)
-_QUOTING: Final = re.compile(r'\\(.)|"((?:[^"\\]++|\\.|"")*+)"', _FLAGS)
+_QUOTING: Final = re.compile(r'\\(.)|"((?>[^"\\]++|\\.|"")*+)"', _FLAGS)
 _ESCAPE: Final = re.compile(r'\\(.)|"(")', _FLAGS)
 _LENGTH: Final = struct.Struct("!I")
 _IS_EMPTY, _INCLUDES_LOWER, _INCLUDES_UPPER, _NO_LOWER, _NO_UPPER = 1, 2, 4, 8, 16

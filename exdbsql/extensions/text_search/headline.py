@@ -27,8 +27,8 @@ _COMPOUNDS: Final = frozenset((Token.URL, Token.NUMHWORD, Token.ASCIIHWORD, Toke
 _NOT_WORDS: Final = _COMPOUNDS | {Token.BLANK, Token.TAG}
 _BAD_ENDS: Final = _COMPOUNDS | UNINDEXED | {Token.SFLOAT, Token.VERSION, Token.FLOAT, Token.INT, Token.UINT}
 _OPTION: Final = re.compile(
-    r"""[\s,]*+(?:\Z|(?:"((?:[^"]|"")*+)"|([^"][^\s=]*+))\s*+=\s*+"""
-    r"""(?:E?'((?:[^']|'')*+)'|"((?:[^"]|"")*+)"|(?!E')([^'"][^\s,]*+)))""",
+    r"""[\s,]*+(?:\Z|(?:"((?>[^"]|"")*+)"|([^"][^\s=]*+))\s*+=\s*+"""
+    r"""(?:E?'((?>[^']|'')*+)'|"((?>[^"]|"")*+)"|(?!E')([^'"][^\s,]*+)))""",
     re.ASCII,
 )
 _DEFAULTS: Final = {

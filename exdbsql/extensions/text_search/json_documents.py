@@ -15,7 +15,7 @@ from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.json_text import check_text, write
 from exdbsql.schema.values.jsonb import Jsonb
 
-_STRING: Final = r'"(?:[^"\\]|\\.)*+"'
+_STRING: Final = r'"(?>[^"\\]|\\.)*+"'
 _TOKEN: Final = re.compile(
     rf"(?P<key>{_STRING})(?=\s*:)|(?P<string>{_STRING})|(?P<numeric>[-\d][-+.\deE]*)|(?P<boolean>true|false)|\S"
 )

@@ -53,13 +53,13 @@ def _compiled(pattern: str) -> re.Pattern[str]:
 _ALNUM: Final = f"A-Za-z0-9{LETTER}"
 _WORD: Final = rf"(?:[A-Za-z{LETTER}]|\d++[A-Za-z{LETTER}{MARK}])[{_ALNUM}{MARK}]*+"
 _NUMWORD: Final = rf"(?=[A-Za-z{LETTER}{MARK}]*+\d){_WORD}"
-_LABELS: Final = r"[A-Za-z0-9]++(?:[-._][A-Za-z0-9]++)*"
+_LABELS: Final = r"[A-Za-z0-9]++(?>[-._][A-Za-z0-9]++)*"
 _EXPONENT: Final = r"[eE][-+]?\d++"
-_FILE_NAME: Final = r"\w[-\w]*+(?:\.\w[-\w]*+)*+"
+_FILE_NAME: Final = r"\w[-\w]*+(?>\.\w[-\w]*+)*+"
 _PARENT: Final = r"\.\.(?=[/\s]|\Z)"
-_STEP: Final = rf"(?:/(?:[.~]/)*+(?:[.~]?{_FILE_NAME}|{_PARENT}))"
+_STEP: Final = rf"(?>/(?>[.~]/)*+(?:[.~]?{_FILE_NAME}|{_PARENT}))"
 _TAG_NAME: Final = rf"(?:/[A-Za-z]|[A-Za-z:_])[-{_ALNUM}:_.]*+"
-_ATTRIBUTES: Final = r"""(?:[-\w\s=#/:.&?%~]|'(?:[^'\\]|\\.)*+'|"(?:[^"\\]|\\.)*+")*+>"""
+_ATTRIBUTES: Final = r"""(?>[-\w\s=#/:.&?%~]|'(?>[^'\\]|\\.)*+'|"(?>[^"\\]|\\.)*+")*+>"""
 
 _HOST: Final = _compiled(rf"(?!\d++{_EXPONENT}){_LABELS}\.[A-Za-z]{{2,}}+(?!\d)(?::\d+)?")
 _EMAIL: Final = _compiled(rf"(?!\d++{_EXPONENT})(?:{_LABELS}+|{_NUMWORD})@{_HOST.pattern}")
@@ -72,7 +72,7 @@ _PATTERNS: Final = (
     ("ASCIIWORD", rf"[A-Za-z]++(?![-./:\d{LETTER}{MARK}])"),
     ("TAG", rf"<(?:!--.*?-->|(?:![dD]|\?x){_ATTRIBUTES}|{_TAG_NAME}(?:/?>|\s{_ATTRIBUTES}))"),
     ("ENTITY", rf"&(?:[A-Za-z:_][-{_ALNUM}:_.]*+|#\d++|#[xX][\da-fA-F]++);"),
-    ("VERSION", r"\d++(?:\.\d++){2,}+"),
+    ("VERSION", r"\d++(?>\.\d++){2,}+"),
     ("SIGN", r"[-+](?=\d++\.\d++\.\d)"),
     ("SFLOAT", rf"[-+]?\d++(?:\.\d++)?{_EXPONENT}"),
     ("FLOAT", r"[-+]?\d++\.\d++"),
@@ -82,7 +82,7 @@ _PATTERNS: Final = (
         "FILE",
         rf"(?:(?:[A-Za-z]++|{_NUMWORD})(?:\.{_FILE_NAME}|{_STEP})|(?:\d++|[.~])?{_STEP}|~{_FILE_NAME}|{_PARENT}){_STEP}*+",
     ),
-    ("HWORD", rf"{_WORD}(?:-{_WORD})++"),
+    ("HWORD", rf"{_WORD}(?>-{_WORD})++"),
     ("WORD", _WORD),
     ("UINT", r"\d++"),
     ("BLANK", rf".[^-+&/<{_ALNUM}]*+"),

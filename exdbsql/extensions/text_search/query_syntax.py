@@ -30,7 +30,7 @@ Expansion: TypeAlias = Callable[[Operand], Iterable[Node | None]]
 """Turns a written operand into a subquery in postfix order. None stands for a stop word."""
 
 _OPERAND: Final = re.compile(
-    rf"({QUOTED}|(?!')(?:[^{SPACES}!&|()<:\\]|\\.)++)(?::([a-dA-D*]*))?",
+    rf"({QUOTED}|(?!')(?>[^{SPACES}!&|()<:\\]|\\.)++)(?::([a-dA-D*]*))?",
     re.DOTALL,
 )
 _OPERATOR: Final = re.compile(r"[&|]|<->|<0*([0-9]+)>")

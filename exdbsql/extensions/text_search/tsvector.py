@@ -26,10 +26,10 @@ WEIGHTS: Final = "DCBA"
 
 SPACES: Final = " \t\n\r\v\f\u1680\u2000-\u2006\u2008-\u200a\u2028\u2029\u205f\u3000"
 """The white space of the text forms, as the content of a character class."""
-QUOTED: Final = r"'(?:[^'\\]|''|\\.)++'"
+QUOTED: Final = r"'(?>[^'\\]|''|\\.)++'"
 
 _ENTRY: Final = re.compile(
-    rf"({QUOTED}|(?:[^{SPACES}'\\]|\\.)(?:[^{SPACES}:\\]|\\.)*+)(?::([^{SPACES}]*))?[{SPACES}]*", re.DOTALL
+    rf"({QUOTED}|(?:[^{SPACES}'\\]|\\.)(?>[^{SPACES}:\\]|\\.)*+)(?::([^{SPACES}]*))?[{SPACES}]*", re.DOTALL
 )
 _BLANKS: Final = re.compile(f"[{SPACES}]*")
 _PLACE: Final = re.compile(r"0*([1-9][0-9]*+)[0-9dD]*+(?:([a-cA-C*])[0-9]*)?")
