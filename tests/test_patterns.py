@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parent.parent
-CHARACTER = re.compile(r"\\.|\[\^?(?:\\.|[^\]\\\n])+\]")
+CHARACTER = re.compile(r"\\.|\[\^?(?:\\.|[^\]\\]){1,2000}\]")
 POSSESSIVE = re.compile(r"[*+?}]\+")
 PARENTHESIS = re.compile(r"\(|\)((?:[*+?]|\{+[0-9,]+\}+)\+)?")
 CAPTURE = re.compile(r"\((?!\?)|\(\?P<")
@@ -46,6 +46,9 @@ def test_the_source_has_no_faulty_group():
             if POSSESSIVE.search(source := path.read_text("utf-8")):
                 name = ".".join(path.relative_to(ROOT).with_suffix("").parts).removeprefix("exdbsql.")
                 constants = vars(import_module(f"exdbsql.{name}")).values()
-                texts = [source, *(one.pattern for one in constants if isinstance(one, re.Pattern))]
+                texts = [
+                    re.sub(r"\[$", "", source, flags=re.MULTILINE),
+                    *(one.pattern for one in constants if isinstance(one, re.Pattern)),
+                ]
                 faults += [(name, group) for text in texts for group in faulty_groups(text)]
     assert faults == []

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from sqlglot import Dialect, exp
 from sqlglot.errors import ErrorLevel, ParseError
-from sqlglot.tokenizer_core import Token, TokenType
+from sqlglot.tokens import Token, TokenType  # type: ignore[attr-defined, unused-ignore]
 
 from exdbsql.schema.base.caches import text_cache
 
@@ -84,7 +84,7 @@ def arrange(outline: tuple[str, ...]) -> Arrangement:
     return Arrangement(tuple(reversed(operands)), whole)
 
 
-def _parsed(outline: tuple[str, ...]) -> exp.Expr:
+def _parsed(outline: tuple[str, ...]) -> exp.Expression:
     tokens = []
     for position, word in enumerate(outline):
         texts = [f"c{position}" if kind is _CONTENT else kind.name for kind in _TOKENS[word]]
@@ -95,17 +95,17 @@ def _parsed(outline: tuple[str, ...]) -> exp.Expr:
         (root,) = _POSTGRES.parser(error_level=ErrorLevel.IMMEDIATE).parse(tokens, "")
     except ParseError as error:
         raise MisplacedClause(error.errors[0]["col"]) from None
-    assert root is not None
+    assert isinstance(root, exp.Expression)
     return root
 
 
-def _clauses(node: exp.Expr) -> dict[str, int]:
+def _clauses(node: exp.Expression) -> dict[str, int]:
     """The clauses of one node. What this function skips is missing from the result, and `arrange` reports it."""
     found = {}
     for argument, value in node.args.items():
         word = _HEADS.get(type(node), {}).get(argument) or _ARGUMENTS.get(argument)
         parts = value if isinstance(value, list) else [value]
-        if word is not None and len(parts) == 1 and isinstance(parts[0], exp.Expr):
+        if word is not None and len(parts) == 1 and isinstance(parts[0], exp.Expression):
             names = {name.name for name in parts[0].find_all(exp.Identifier)}
             if len(names) == 1:
                 found[word] = int(names.pop()[1:])
