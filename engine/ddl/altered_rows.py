@@ -28,6 +28,7 @@ from exdbsql.engine.ddl.new_columns import (
     computes_values,
     refuse_computed_values,
     rows_without_values,
+    using_catalog,
     volatile_column,
     without_value,
 )
@@ -207,15 +208,12 @@ def _compute_once(
         raise rows_without_values(name)
 
     _extend_mapping(action, transaction, previous, altered)
-    before, transaction.catalog = transaction.catalog, catalog
-    try:
+    with using_catalog(transaction, catalog, action.new):
         if position is None:
             _evaluate(transaction, previous, altered, action.row_change(transaction), {})
         else:
             with_value = adding_value(transaction, catalog, action.new, position)
             _evaluate(transaction, previous, altered, lambda row: with_value((*row, None)), {})
-    finally:
-        transaction.catalog = before
     altered.changes += (refuse,)
 
 

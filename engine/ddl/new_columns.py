@@ -6,6 +6,8 @@ unchanged type. The values are replicated, so all nodes agree (R2). A concurrent
 A cluster rejects these actions on LOCAL and DISTRIBUTED tables, because no node has all their rows.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -107,8 +109,7 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
     Raises:
         IntegrityError: the values do not fit.
     """
-    before, transaction.catalog = transaction.catalog, catalog
-    try:
+    with using_catalog(transaction, catalog, store.definition):
         with_value = adding_value(transaction, catalog, store.definition, position)
         overlay: Overlay = transaction.by_table[store]
         for key, row in list(overlay.writes.items()):
@@ -118,5 +119,17 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
         for reference in catalog.links.outgoing.get(store, ()):
             if reference.key.is_valid:
                 check_parents(transaction, reference, [row for row in overlay.writes.values() if row is not None])
+
+
+@contextmanager
+def using_catalog(transaction: "Transaction", catalog: "PrivateCatalog", table: Table) -> Iterator[None]:
+    """Let expressions see the unfinished catalog of a table, which may have new sequences."""
+    before = transaction.catalog, transaction.temporary
+    try:
+        if table.is_temporary:
+            transaction.temporary = catalog
+        else:
+            transaction.catalog = catalog
+        yield
     finally:
-        transaction.catalog = before
+        transaction.catalog, transaction.temporary = before

@@ -5,14 +5,13 @@ rollback restores an earlier catalog, and a commit passes the new one to the ses
 tables that the database does not list. They need no log or quorum, and appear in no shared dictionary or replication
 snapshot.
 
-A temporary table hides a permanent one of the same name (:class:`~exdbsql.engine.txn.catalogs.SessionCatalog`).
+Temporary objects have stored names in the schema pg_temp, and owners and privileges like permanent ones.
 Temporary ids are negative, so they cannot collide with permanent ones.
 """
 
 from collections.abc import Iterable
-from collections.abc import Set as AbstractSet
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from exdbsql.engine.ddl.private_catalog import execute_privately
 from exdbsql.engine.mvcc.definition_compiler import compiler
@@ -23,15 +22,20 @@ from exdbsql.engine.txn.catalogs import (
     Step,
     no_temporary_tables,
 )
-from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.changes.object_changes import create_view
-from exdbsql.schema.changes.temporary_objects import merged_dictionary, with_borrowed, without_borrowed
+from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, temporary_name
+from exdbsql.schema.changes.temporary_objects import (
+    merged_dictionary,
+    with_borrowed,
+    with_current_roles,
+    with_defaults_of,
+    without_borrowed,
+)
 from exdbsql.schema.changes.type_rules import dependents_of
 from exdbsql.schema.changes.view_dependencies import resolver
-from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
 from exdbsql.schema.model.ddl_statements import (
+    AccessChange,
     AlterDomain,
     AlterIndex,
     AlterRoutine,
@@ -60,87 +64,69 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
     NoEffect,
+    SetViewOptions,
     TriggerStatement,
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.table import OnCommit
-from exdbsql.schema.sqlstate import DUPLICATE_TABLE, INVALID_TABLE_DEFINITION, UNDEFINED_TABLE
+from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
 
-_PREFIX: Final = f"{TEMPORARY_SCHEMA}."
 
-
-# --- definitions -------------------------------------------------------------------------------------------------------
-
-
-def for_temporary(statement: DdlStatement, temporary: PrivateCatalog | None, below: Dictionary) -> DdlStatement | None:
-    """The statement, without ``pg_temp.``, where it is about temporary tables; None if it is about permanent ones.
+def for_temporary(statement: DdlStatement, below: Dictionary) -> DdlStatement | None:
+    """The statement for `execute_temporary`, or None if it is about permanent objects.
 
     Raises:
-        ProgrammingError: 42P01, there is no such temporary table; 42P16, a foreign key between the two sorts.
+        ProgrammingError: 42P16, a foreign key between a temporary and a permanent table.
+        NotSupportedError: the statement names objects of both sorts.
     """
-    known = NO_DEFINITIONS if temporary is None else temporary.dictionary
     match statement:
         case CreateTable():
-            return _created(statement, known, below)
-        case DropTable() | DropIndex() | DropSequence() | DropView():
-            return _dropped(statement, known.relation_names())
-        case CreateSequence(name):
-            is_ours = statement.is_temporary or name.startswith(_PREFIX)
-            return replace(statement, name=_plain(name), is_temporary=True) if is_ours else None
-        case AlterView(name):
-            return replace(statement, name=_plain(name)) if _is_known(name, known.views) else None
-        case AlterTable(name) | AlterIndex(name):
-            return replace(statement, name=_plain(name)) if _is_known(name, known.relation_names()) else None
-        case AlterSequence(name):
-            return replace(statement, name=_plain(name)) if _is_known(name, known.sequences) else None
-        case NoEffect(relation=str(name)):
-            return replace(statement, relation=_plain(name)) if _is_known(name, known.relation_names()) else None
-        case CreateIndex(index):
-            if not _is_known(index.table, known.tables):
-                return None
-            return replace(statement, index=replace(index, name=_plain(index.name), table=_plain(index.table)))
-        case CommentOn(key):
-            if key.kind in ("TYPE", "SCHEMA", "DATABASE") or not _is_known(key.name, known.relation_names()):
-                return None
-            return replace(statement, key=replace(key, name=_plain(key.name)))
-        case CreateRoutine(routine):
-            return statement if routine.is_temporary else None
-        case AlterRoutine(target) | CommentOnRoutine(target):
-            return statement if Routine(target.name).is_temporary else None
-        case DropRoutine(names):
-            sorts = {Routine(one.name).is_temporary for one in names}
-            if len(sorts) > 1:
-                raise NotSupportedError("dropping temporary and permanent routines in one statement is not supported")
-            return statement if sorts == {True} else None
-        case CreateTrigger(trigger):
-            is_ours = _is_known(trigger.relation, known.relation_names())
-            return replace(statement, trigger=replace(trigger, relation=_plain(trigger.relation))) if is_ours else None
-        case AlterTrigger(_, name) | DropTrigger(_, name) | CommentOnTrigger(_, name):
-            return replace(statement, relation=_plain(name)) if _is_known(name, known.relation_names()) else None
+            _check_parents(statement, below)
+        case CreateSequence(name) if statement.is_temporary or is_temporary_name(name):
+            return replace(statement, name=temporary_name(name), is_temporary=True)
         case CreateView(view):
-            reads_ours = not read_relations(view.query).isdisjoint({*known.tables, *known.views})
-            reads_ours |= bool(known.routines) and any(
-                call.stored("") in known.routines for call in calls_in(view.query)
-            )
-            if not (view.is_temporary or reads_ours or view.name.startswith(_PREFIX)):
-                return None
-            return replace(statement, view=replace(view, name=_plain(view.name), is_temporary=True))
-    return None
+            used = (view.name, *read_relations(view.query), *(call.stored("") for call in calls_in(view.query)))
+            if view.is_temporary or any(map(is_temporary_name, used)):
+                return replace(statement, view=replace(view, name=temporary_name(view.name), is_temporary=True))
+    sorts = set(map(is_temporary_name, _targets(statement)))
+    if len(sorts) > 1:
+        raise NotSupportedError("naming temporary and permanent objects in this statement is not supported")
+    return statement if True in sorts else None
 
 
-def split_drop(statement: DdlStatement, temporary: PrivateCatalog | None) -> list[Drop]:
+def _targets(statement: DdlStatement) -> Iterable[str]:
+    """The stored names of the relations or routines that a statement changes."""
+    match statement:
+        case DropTable() | DropIndex() | DropSequence() | DropView():
+            return statement.names
+        case AlterView() | AlterTable() | AlterIndex() | AlterSequence() | SetViewOptions():
+            return [statement.name]
+        case CreateTable(one) | CommentOn(one) | CreateRoutine(one) | AlterRoutine(one) | CommentOnRoutine(one):
+            return [one.name]
+        case CreateTrigger() | AlterTrigger() | DropTrigger() | CommentOnTrigger() | NoEffect():
+            return [statement.relation or ""]
+        case CreateIndex(index):
+            return [index.table]
+        case DropRoutine(names):
+            return [one.name for one in names]
+        case AccessChange(GrantPrivileges() as grant):
+            return [*(grant.names or ()), *(one.name for one in grant.routines)]
+        case AccessChange(SetOwner() as change):
+            return [change.routine.name if change.routine else change.name]
+    return ()
+
+
+def split_drop(statement: DdlStatement) -> list[Drop]:
     """A DROP of temporary and of other relations as two statements, temporary ones first. Empty for other DDL."""
-    if temporary is None or not isinstance(statement, Drop):
+    if not isinstance(statement, Drop):
         return []
-    known = temporary.dictionary.relation_names()
-    own = tuple(name for name in statement.names if _plain(name) in known)
+    own = tuple(filter(is_temporary_name, statement.names))
     others = tuple(name for name in statement.names if name not in own)
     return [replace(statement, names=own), replace(statement, names=others)] if own and others else []
 
@@ -165,43 +151,16 @@ def changes_used_type(statement: DdlStatement, temporary: PrivateCatalog | None)
     return temporary is not None and any(dependents_of(name, temporary.dictionary) for name in names)
 
 
-def _plain(name: str) -> str:
-    return name.removeprefix(_PREFIX)
-
-
-def _is_known(name: str, known: Iterable[str]) -> bool:
-    if _plain(name) in known:
-        return True
-    if name.startswith(_PREFIX):
-        raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE)
-    return False
-
-
-def _dropped(statement: Drop, known: AbstractSet[str]) -> DdlStatement | None:
-    names = statement.names
-    found = [name for name in names if (_plain(name) in known if statement.if_exists else _is_known(name, known))]
-    if not found:
-        return None
-    assert len(found) == len(names), "`split_drop` separates the two sorts"
-    return replace(statement, names=tuple(map(_plain, names)))
-
-
-def _created(statement: CreateTable, known: Dictionary, below: Dictionary) -> DdlStatement | None:
+def _check_parents(statement: CreateTable, below: Dictionary) -> None:
     table = statement.table
-    parents = {key.parent for key in table.foreign_keys} - {table.name}
-    sort, wrong = (
-        ("temporary", {name for name in parents if name in below.tables and name not in known.tables})
-        if table.is_temporary
-        else (
-            "permanent",
-            known.tables.keys(),
-        )
-    )
-    if parents & wrong:
+    if any(
+        key.parent in below.tables if table.is_temporary else is_temporary_name(key.parent)
+        for key in table.foreign_keys
+    ):
+        sort = "temporary" if table.is_temporary else "permanent"
         raise ProgrammingError(
             f"constraints on {sort} tables may reference only {sort} tables", sqlstate=INVALID_TABLE_DEFINITION
         )
-    return statement if table.is_temporary else None
 
 
 def execute_temporary(
@@ -214,13 +173,12 @@ def execute_temporary(
         IntegrityError: rows do not fit.
     """
     before = temporary or no_temporary_tables()
-    if isinstance(statement, CreateView):
-        return _with_view(before, statement, below)
-    if isinstance(statement, CreateRoutine | CommentOnRoutine | TriggerStatement):
-        return _with_code(before, statement, below)
-    if isinstance(statement, DropRoutine | AlterRoutine):  # The roles are not in this dictionary.
-        merged_dictionary(below, before.dictionary).with_ddl(statement)
-        statement = replace(statement, role=SUPERUSER)
+    own = replace(before.dictionary, access=with_current_roles(before.dictionary.access, below.access))
+    before, below = replace(before, dictionary=own), with_defaults_of(below, transaction.given_values.path.database)
+    if isinstance(statement, CreateView | CreateRoutine | CommentOnRoutine | TriggerStatement | AccessChange):
+        return _beside_permanent(before, statement, below)
+    if isinstance(statement, DropRoutine | AlterRoutine):  # The routine may be a permanent one.
+        merged_dictionary(below, own).with_ddl(statement)
     if isinstance(statement, DropExtension):  # A view binds only beside the permanent relations that it reads.
         kept, own = merged_dictionary(below, before.dictionary).with_ddl(statement), before.dictionary
         own = own.changed(views=own.views.without(name for name in own.views if name not in kept.views))
@@ -231,32 +189,19 @@ def execute_temporary(
     return replace(after, base=own, dictionary=own, steps=())
 
 
-def _with_code(
-    before: PrivateCatalog, statement: CreateRoutine | CommentOnRoutine | TriggerStatement, below: Dictionary
-) -> PrivateCatalog:
-    """The temporary objects with a changed routine or trigger, which may use any object that the session sees."""
+def _beside_permanent(before: PrivateCatalog, statement: DdlStatement, below: Dictionary) -> PrivateCatalog:
+    """The temporary objects after a statement that changes no table, and may use any object that the session sees."""
     seen = merged_dictionary(below, before.dictionary)
     made = seen.with_ddl(statement)
-    changes = changed_entries(parts_of(seen), parts_of(made))
-    values = {(part, key): new for part, key, _, new in changes if part in ("routines", "triggers", "objects")}
+    if isinstance(statement, CreateView):
+        compiler().check_view(statement.view, made)
+        view = replace(statement.view, query=resolver().resolved_query(statement.view.query, made))
+        made = replace(made, views=made.views.set(view.name, view))
+    parts = ("routines", "triggers", "views", "objects", "view_options")
+    values = {
+        (part, key): new for part, key, _, new in changed_entries(parts_of(seen), parts_of(made)) if part in parts
+    }
     own = before.dictionary.changed(**with_entries(before.dictionary, values))
-    return replace(before, base=own, dictionary=own)
-
-
-def _with_view(before: PrivateCatalog, statement: CreateView, below: Dictionary) -> PrivateCatalog:
-    """The temporary relations with one more view, which may read any relation that the session sees."""
-    known, name = before.dictionary, statement.view.name
-    seen = merged_dictionary(below, known)
-    if name in seen.views and name not in known.views:
-        raise ProgrammingError(
-            f'relation "{name}" already exists',
-            sqlstate=DUPLICATE_TABLE,
-            hint="a temporary view needs a name that no permanent relation has",
-        )
-    made = create_view(seen, statement)
-    compiler().check_view(statement.view, made)
-    view = replace(statement.view, query=resolver().resolved_query(statement.view.query, made))
-    own = known.changed(views={**known.views, name: view})
     return replace(before, base=own, dictionary=own)
 
 

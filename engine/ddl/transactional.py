@@ -19,7 +19,7 @@ from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
 def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement, text: str) -> None:
     """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
     catalog, temporary, below = transaction.catalog, transaction.temporary, transaction.below
-    if (own := for_temporary(statement, temporary, below)) is not None:
+    if (own := for_temporary(statement, below)) is not None:
         transaction.temporary = execute_temporary(transaction, temporary, own, below)
         return
     admit = database.before_ddl

@@ -29,7 +29,7 @@ from exdbsql.engine.routines.validation import check_signature, check_syntax, po
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall, TriggerFunction
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.decimal_context import NumericContext
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
+from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
@@ -98,7 +98,7 @@ def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> T
         "tg_relid": class_oid(trigger.relation),
         "tg_relname": table,
         "tg_table_name": table,
-        "tg_table_schema": TEMPORARY_SCHEMA if names.is_temporary(trigger.relation) else schema,
+        "tg_table_schema": schema,
         "tg_nargs": len(trigger.arguments),
         "tg_argv": Array(trigger.arguments) if trigger.arguments else None,
     }

@@ -215,11 +215,11 @@ def other_owner(
     transaction: "Transaction", store: TableStore, action: ReferentialAction, *, has_triggers: bool = False
 ) -> str | None:
     """The table's owner, if the action evaluates defaults, checks or triggers that must not run as the current role."""
-    if store.definition.is_temporary or transaction.given_values.settings is None:
+    if transaction.given_values.settings is None:
         return None
     if not (has_triggers or action is ReferentialAction.SET_DEFAULT or transaction.row_rules(store).checks_use_session):
         return None
-    owner = transaction.below.access.acl(ObjectKey("table", store.name)).owner
+    owner = transaction.access_to(store.name).acl(ObjectKey("table", store.name)).owner
     return None if owner == transaction.given_values.current_user else owner
 
 

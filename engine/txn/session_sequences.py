@@ -13,7 +13,7 @@ from exdbsql.engine.txn.sequences import Position, SequenceLog, SequenceValues, 
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import did_you_mean, fold, truncate_name
 from exdbsql.schema.base.preemption import give_way, preempted
-from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
+from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.search_path import DEFAULT_PATH
@@ -361,9 +361,8 @@ class Sequences:
         return self._database.sequences.last_value(sequence, None if ordered is None else ordered.position(sequence))
 
     def _require(self, sequence: Sequence, *privileges: str) -> None:
-        if sequence.id > 0:
-            user = self._transaction.given_values.current_user
-            self._transaction.below.access.require_use(user, ObjectKey("sequence", sequence.name), *privileges)
+        user, key = self._transaction.given_values.current_user, ObjectKey("sequence", sequence.name)
+        self._transaction.access_to(key.name).require_use(user, key, *privileges)
 
     def _own(self, sequence: Sequence) -> SequenceValues | None:
         """The values of a sequence that the transaction itself has made or restarted."""
@@ -393,23 +392,10 @@ class Sequences:
         catalog, temporary = self._transaction.catalog, self._transaction.temporary
         dictionary = self._database.dictionary if catalog is None else catalog.dictionary
         name = plain_name(text)
-        if temporary is None and "." not in name and name in dictionary.sequences:
+        if temporary is not None and is_temporary_name(name):
+            dictionary = temporary.dictionary
+        if name in dictionary.sequences:
             return dictionary.sequences[name]
-        schema, dot, own_name = text.strip().partition(".")
-        if dot and fold(schema) == TEMPORARY_SCHEMA:
-            own = {} if temporary is None else temporary.dictionary.sequences
-            if plain_name(own_name) not in own:
-                raise ProgrammingError(f'relation "{text}" does not exist', sqlstate=UNDEFINED_TABLE)
-            return own[plain_name(own_name)]
-        found = dictionary.sequences.get(name)
-        if temporary is not None and name in temporary.dictionary.sequences:
-            if found is not None:  # made by another session since: a default may mean either
-                raise ProgrammingError(
-                    f'"{name}" is the name of a temporary and of a permanent sequence', sqlstate=WRONG_OBJECT_TYPE
-                )
-            found = temporary.dictionary.sequences[name]
-        if found is not None:
-            return found
         if name in dictionary.relation_names():
             raise ProgrammingError(f'"{name}" is not a sequence', sqlstate=WRONG_OBJECT_TYPE)
         hint = did_you_mean(name, dictionary.sequences)

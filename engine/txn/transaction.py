@@ -39,7 +39,10 @@ from exdbsql.engine.txn.row_rules import row_rules
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
 from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
 from exdbsql.engine.txn.waivers import Waiver
+from exdbsql.schema.base.stored_names import is_temporary_name
+from exdbsql.schema.changes.temporary_objects import with_current_roles
 from exdbsql.schema.errors import IntegrityError, InterfaceError, OperationalError
+from exdbsql.schema.model.access import Access
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
@@ -700,9 +703,11 @@ class Transaction(Reads):
         """The table of that name; ProgrammingError 42P01 if there is none."""
         return self.definitions.table(name)
 
-    def permanent_table(self, name: str) -> TableStore:
-        """Like `table`, but ignores temporary tables."""
-        return (self.catalog or self._database).table(name)
+    def access_to(self, name: str) -> Access:
+        """The roles, and the privileges on the object with this stored name."""
+        if self.temporary is not None and is_temporary_name(name):
+            return with_current_roles(self.temporary.dictionary.access, self.below.access)
+        return self.below.access
 
     def use_temporary(self, temporary: PrivateCatalog | None) -> None:
         """Set the visible temporary tables, before the first statement."""

@@ -49,8 +49,8 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.isolation_levels import REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
 from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
-from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.ddl.storage import accept_tablespace
 from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
 from exdbsql.schema.errors import ProgrammingError

@@ -55,15 +55,11 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"
     text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){ending}"
     (made,) = parse_ddl(text, transaction.dictionary.all_types)
-    ddl = DdlText(text, made)
-    if statement.on_commit is None:
-        ddl = ddl.executed_by(session.settings.current_user)
+    ddl = DdlText(text, made).executed_by(session.settings.current_user)
     transaction.execute_ddl(ddl.statement, ddl.text)
-    # Not what the name means now: that may be a temporary table, which hides the new one.
-    catalog = transaction.catalog if statement.on_commit is None else transaction.temporary
-    if rows and catalog is not None:
+    if rows:
         places = [at for at, column in enumerate(columns) if _is_stored_as_text(column)]
-        transaction.insert_many(catalog.tables[statement.name], unpadded_rows(rows, places))
+        transaction.insert_many(transaction.table(statement.name), unpadded_rows(rows, places))
         transaction.end_statement()
     return len(rows)
 

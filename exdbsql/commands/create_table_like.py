@@ -4,18 +4,14 @@ from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.statement_cache import DdlText
-from exdbsql.engine.ddl.temporary import for_temporary
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXCLUSIVE
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
 from exdbsql.schema.ddl.like import plain_statements
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import CreateTableLike
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.types.sql_types import TEXT
 
@@ -34,11 +30,9 @@ def create_table_like(session: CommandSession, database: CommandDatabase, statem
     session.perform(partial(_create, session, statement, sources), replicated=not table.is_temporary)
 
 
-def _source(session: CommandSession, written: str) -> Table:
+def _source(session: CommandSession, name: str) -> Table:
     """The definition of a table, or a table with the columns of a view."""
-    dictionary, name = session.dictionary, written.removeprefix(f"{TEMPORARY_SCHEMA}.")
-    if name != written and not session.names.is_temporary(name):
-        name = written
+    dictionary = session.dictionary
     if name in dictionary.views:
         columns = session.plan(f"SELECT * FROM {session.names.qualified(name)}").statement.columns or ()
         return Table(0, name, TableKind.REPLICATED, tuple(Column(one.name, one.type or TEXT) for one in columns))
@@ -52,25 +46,14 @@ def _source(session: CommandSession, written: str) -> Table:
 def _create(
     session: CommandSession, statement: CreateTableLike, sources: dict[str, Table], transaction: Transaction
 ) -> None:
-    table = statement.table
-
-    def current() -> Dictionary:
-        return transaction.dictionary if table.is_temporary else transaction.below
-
-    exists = session.names.is_temporary(table.name) if table.is_temporary else table.name in current().relation_names()
-    if statement.if_not_exists and exists:
+    if statement.if_not_exists and statement.table.name in transaction.dictionary.relation_names():
         return
     mark = transaction.savepoint()
     try:
-        for text in plain_statements(statement, sources, transaction.dictionary, current):
+        for text in plain_statements(statement, sources, transaction.dictionary, lambda: transaction.dictionary):
             text = with_iso_dates(text, transaction.dictionary)
             ddl = DdlText(text, parse_ddl(text, transaction.dictionary.all_types)[0])
-            if not table.is_temporary:
-                if for_temporary(ddl.statement, transaction.temporary, transaction.below) is not None:
-                    raise NotSupportedError(
-                        f"LIKE for table {quote_name(table.name)}, which a temporary table hides, is not supported"
-                    )
-                ddl = ddl.executed_by(session.settings.current_user)
+            ddl = ddl.executed_by(session.settings.current_user)
             transaction.execute_ddl(ddl.statement, ddl.text)
     except BaseException:
         transaction.rollback_to(mark)

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
-from itertools import pairwise
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.create_table_like import create_table_like
@@ -21,7 +21,7 @@ from exdbsql.engine.ddl.temporary import for_temporary, split_drop
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import quote_names
-from exdbsql.schema.base.tokens import TokenKind, scan
+from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, DataError, Error, NotSupportedError, OperationalError
@@ -34,9 +34,7 @@ from exdbsql.schema.model.ddl_statements import (
     Drop,
     DropDatabase,
     NamespaceStatement,
-    RoutineStatement,
     SetSchema,
-    TriggerStatement,
     command_tag,
 )
 
@@ -55,27 +53,25 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
 
 
 def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
-    if isinstance(ddl.statement, SetSchema) and session.names.is_temporary(ddl.statement.name):
+    if isinstance(ddl.statement, SetSchema) and is_temporary_name(ddl.statement.name):
         raise NotSupportedError("cannot move objects into or out of temporary schemas")
     if isinstance(ddl.statement, CreateTableLike):
         create_table_like(session, database, ddl.statement)
         return
-    if parts := split_drop(ddl.statement, session.block.temporary_catalog):
-        _refuse_hidden(session, ddl.text)
+    if parts := split_drop(ddl.statement):
         _drop_both_sorts(session, database, *parts)
         return
     ddl, text = with_session_settings(session, ddl), ddl.text
-    if _is_about_temporary(session, ddl):
-        if ddl.tag.startswith("CREATE"):
-            session.require_create(temporary=True)
-        if isinstance(ddl.statement, RoutineStatement | TriggerStatement):
-            ddl = ddl.executed_by(session.settings.current_user)
-            check_code(session, ddl.statement, text)
-        session.perform(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text), replicated=False)
-        return
     session.check_roles()
     if not isinstance(ddl.statement, AccessChange):  # which has its role already
         ddl = ddl.executed_by(session.settings.current_user)
+    if for_temporary(ddl.statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
+        if ddl.tag.startswith("CREATE"):
+            session.require_create(temporary=True)
+        check_code(session, ddl.statement, text)
+        session.perform(partial(_execute_in_block, ddl), replicated=False)
+        return
+    if not isinstance(ddl.statement, AccessChange):
         if isinstance(ddl.statement, (CreateDatabase, AlterDatabase, DropDatabase)):
             session.check_database_statement(ddl.statement)
         elif not isinstance(ddl.statement, NamespaceStatement):
@@ -133,7 +129,7 @@ def _drop_both_sorts(session: CommandSession, database: CommandDatabase, tempora
     def drop(transaction: Transaction) -> None:
         before = transaction.temporary
         try:
-            transaction.execute_ddl(temporary, "")
+            transaction.execute_ddl(replace(temporary, role=ddl.statement.role), "")
             transaction.execute_ddl(ddl.statement, ddl.text)
         except BaseException:
             transaction.temporary = before
@@ -163,32 +159,3 @@ def _await_writers(session: CommandSession, statement: DdlStatement) -> None:
         return
     for table_id in indexed_tables(before, made):
         session.coordination.await_writers(table_id)
-
-
-def _names_public(text: str) -> bool:
-    """Whether a name has the schema public, also in a string argument such as that of nextval."""
-    for token, following in pairwise(scan(text)):
-        if token.value == "public" and following.is_symbol("."):
-            return True
-        if token.is_symbol("(") and following.kind is TokenKind.STRING and _names_public(following.value):
-            return True
-    return False
-
-
-def _is_about_temporary(session: CommandSession, ddl: DdlText) -> bool:
-    """Whether a statement is only about temporary tables, so that it needs no quorum and no log.
-
-    Raises:
-        NotSupportedError: it names the schema public while a temporary table hides a permanent one.
-    """
-    found = for_temporary(ddl.statement, session.block.temporary_catalog, session.permanent_dictionary)
-    if found is not None:
-        _refuse_hidden(session, ddl.text)
-    return found is not None
-
-
-def _refuse_hidden(session: CommandSession, text: str) -> None:
-    if session.dictionary.hidden and _names_public(text):
-        raise NotSupportedError(
-            "the schema public in a definition, while a temporary table hides a permanent one, is not supported"
-        )

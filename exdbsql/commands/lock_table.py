@@ -3,7 +3,6 @@
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.control import LockTables, Modes
 from exdbsql.commands.statement_cache import DefinitionsChanged
-from exdbsql.commands.truncate import named_table
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
@@ -46,7 +45,7 @@ def _tables_of(session: CommandSession, name: str, text: str, privileges: list[s
 
     The role needs one of the privileges on the relation, and the owner of a view needs one on what the view reads.
     """
-    store = named_table(session.tables, name)
+    store = session.tables.get(name)
     if store is not None:
         session.require_privilege(store.definition, *privileges)
         return [store]

@@ -13,6 +13,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
 from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.materialized_views import require_materialized_view
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
@@ -31,7 +32,7 @@ def materialize(session: CommandSession, statement: Materialize) -> tuple[str, i
     is_new, count = statement.query is not None, -1
     tag = f"{'CREATE' if is_new else 'REFRESH'} MATERIALIZED VIEW"
     session.block.check_writable(tag)
-    name = session.names.new(statement.name) if is_new else session.names.exactly(statement.name)
+    name = session.names.new(statement.name) if is_new else session.names.relation(statement.name)
     if statement.if_not_exists and name in session.permanent_dictionary.relation_names():
         message = f'NOTICE: relation "{statement.name[-1]}" already exists, skipping'
         session.notice(Notice(message, sqlstate.DUPLICATE_TABLE))
@@ -56,7 +57,7 @@ def materialize(session: CommandSession, statement: Materialize) -> tuple[str, i
 
 def _plan(session: CommandSession, query: str) -> PlannedStatement:
     planned = session.plan_query(f"SELECT * FROM ({query}) AS materialized_view")
-    if any(map(session.names.is_temporary, (*planned.tables, *read_relations(query)))):
+    if any(map(is_temporary_name, (*planned.tables, *read_relations(query)))):
         raise NotSupportedError("materialized views must not use temporary tables or views")
     return planned
 

@@ -57,7 +57,7 @@ class NoEffect:
         warnings = []
         for relation in self.relations:
             name = _stored_name(relation, names)
-            key = None if names.is_temporary(name) else relation_key(names.dictionary, name)
+            key = relation_key(names.dictionary, name)
             if key is not None:
                 access.require(user, schema_key(name), "USAGE")
             if key is None or access.owns(user, key) or (owns_database and not self.kind):
@@ -71,7 +71,7 @@ class NoEffect:
 
 
 def _stored_name(relation: Relation, names: Names) -> str:
-    name = names.exactly(relation.parts)
+    name = names.relation(relation.parts)
     if not names.is_relation(name):
         raise ProgrammingError(
             f'relation "{".".join(relation.parts)}" does not exist',

@@ -4,11 +4,12 @@ from dataclasses import replace
 
 from exdbsql.commands.control import Control, CreateTableAs, LockTables, SetConstraints, Truncate
 from exdbsql.commands.copy.statement import Copy
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
+from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, temporary_name
 from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.references import dotted_name
 from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import OnCommit
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
 
 WITH_NAMES = (Truncate, LockTables, Copy, CreateTableAs, SetConstraints)
@@ -26,7 +27,7 @@ def resolved_statement(statement: Control, sql: str, names: Names) -> Control:
         stored = names.relation(parts)
         if len(parts) > 1 and not names.is_relation(stored) and not names.is_relation(name) and not names.path.database:
             return name  # the statement reports the name as it was written
-        return name if parts[:-1] == (TEMPORARY_SCHEMA,) or names.is_temporary(stored) else stored
+        return stored
 
     match statement:
         case Truncate():
@@ -37,10 +38,14 @@ def resolved_statement(statement: Control, sql: str, names: Names) -> Control:
             return replace(statement, table=relation(statement.table))
         case CreateTableAs():
             if statement.on_commit is None:
-                return replace(statement, name=names.new(statement.parts))
+                name = names.new(statement.parts)
+                return replace(
+                    statement, name=name, on_commit=OnCommit.PRESERVE_ROWS if is_temporary_name(name) else None
+                )
             if statement.name != bare_name(statement.parts[-1]):
                 message = "cannot create temporary relation in non-temporary schema"
                 raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
+            return replace(statement, name=temporary_name(statement.name))
         case SetConstraints() if statement.names:
             return replace(statement, names=tuple(names.constraint(parts_of[name]) for name in statement.names))
     return statement

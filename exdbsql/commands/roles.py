@@ -12,6 +12,7 @@ from typing import Final
 
 from exdbsql.cluster.features import LEVEL_2_DDL
 from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.engine.ddl.temporary import for_temporary
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.passwords import redact
 from exdbsql.schema.base.stored_names import without_prefixes
@@ -22,7 +23,6 @@ from exdbsql.schema.ddl.resolution import ResolvingReader
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
 from exdbsql.schema.model.ddl_statements import AccessChange
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -101,24 +101,14 @@ def has_effect(session: CommandSession, database: CommandDatabase, change: Acces
             if action.kind == "database" and not is_known:
                 _notice(session, f'NOTICE: database "{name}" does not exist, skipping')
                 return False
-            if action.kind in ("table", "view", "sequence") and _is_temporary(session.dictionary, name):
-                raise NotSupportedError(
-                    f'changing the owner or privileges of temporary relation "{name}" is not supported'
-                )
-    if database.replication is not None:
+    is_temporary = for_temporary(change, session.permanent_dictionary) is not None
+    if database.replication is not None and not is_temporary:
         database.replication.read_mark()  # a REVOKE must see the GRANT that another node has committed
-    before = session.permanent_dictionary
+    before = session.dictionary if is_temporary else session.permanent_dictionary
     after, notices = change_access(before, change)
     for notice in dict.fromkeys(notices):
         _notice(session, notice)
     return after is not before or before.access != session.engine.dictionary.access
-
-
-def _is_temporary(dictionary: Dictionary, name: str) -> bool:
-    relation = dictionary.tables.get(name) or dictionary.views.get(name)
-    if relation is not None:
-        return relation.is_temporary
-    return name in dictionary.sequences and dictionary.sequences[name].id < 0
 
 
 def skips_unknown_role(session: CommandSession, setting: str, name: str | None) -> bool:

@@ -14,7 +14,13 @@ from exdbsql.engine.query.binder.triggers import bound_condition
 from exdbsql.engine.query.definitions.routine_resolution import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
 from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, schema_of, split_name, without_prefixes
+from exdbsql.schema.base.stored_names import (
+    TEMPORARY_SCHEMA,
+    is_temporary_name,
+    schema_of,
+    split_name,
+    without_prefixes,
+)
 from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import completed
 from exdbsql.schema.changes.routine_uses import all_uses, described
@@ -60,8 +66,8 @@ def check_code(session: CommandSession, statement: DdlStatement, text: str) -> N
     if isinstance(statement, CreateRoutine):
         _check_routine(session, statement, text)
     elif isinstance(statement, CreateTrigger) and statement.trigger.condition is not None:
-        made, name = session.dictionary, statement.relation.removeprefix(f"{TEMPORARY_SCHEMA}.")
-        made.with_ddl(replace(statement, trigger=replace(statement.trigger, relation=name)))
+        made, name = session.dictionary, statement.relation
+        made.with_ddl(statement)
         with _without_position():
             bound_condition(made, made.tables.get(name) or made.views[name], statement.trigger.condition)
 
@@ -71,7 +77,7 @@ def _check_routine(session: CommandSession, statement: CreateRoutine, text: str)
     routine = current(made, completed(statement.routine, made))
     assert routine is not None
     for name in () if routine.is_temporary else filter(None, map(user_type_name, routine.types)):
-        if session.names.is_temporary(name):
+        if is_temporary_name(name):
             message = f'the row type of temporary relation "{name}" in a permanent {routine.kind} is not supported'
             raise NotSupportedError(message, hint=f"Create the {routine.kind} in the schema pg_temp.")
     with _without_position():
@@ -96,7 +102,7 @@ def _without_position() -> Iterator[None]:
 def routine_notices(statement: DdlStatement, before: Dictionary) -> Iterator[Notice]:
     """The notices of a DROP that has succeeded: what was absent, and what has gone with the routines."""
     if isinstance(statement, DropTrigger):
-        name = statement.relation.removeprefix(f"{TEMPORARY_SCHEMA}.")
+        name = statement.relation
         if name not in before.relation_names():
             yield _skipped(f'relation "{name}"')
         elif all(one.name != statement.name for one in before.triggers.get(name, ())):

@@ -17,11 +17,11 @@ def skip_notices(statement: ddl.DdlStatement, before: Dictionary, after: Diction
     yield from routine_notices(statement, before)
     match statement:
         case ddl.CreateTable(table=table, if_not_exists=True):
-            yield from _existing_relation(table.name, before, after)
+            yield from _existing_relation(table.name, before)
         case ddl.CreateIndex(index=index, if_not_exists=True):
-            yield from _existing_relation(index.name, before, after)
+            yield from _existing_relation(index.name, before)
         case ddl.CreateSequence(name=name, if_not_exists=True):
-            yield from _existing_relation(name, before, after)
+            yield from _existing_relation(name, before)
         case ddl.CreateSchema(name=name, if_not_exists=True) if name in before.schemas:
             yield _exists(f'schema "{name}"', states.DUPLICATE_SCHEMA)
         case ddl.CreateExtension(name=name, if_not_exists=True) if name in before.extensions:
@@ -57,9 +57,8 @@ def skip_notices(statement: ddl.DdlStatement, before: Dictionary, after: Diction
             yield from _absent("database", [name], before.databases)
 
 
-def _existing_relation(name: str, before: Dictionary, after: Dictionary) -> Iterator[Notice]:
-    """A temporary relation may have the name of a permanent one, which `hidden` then lists."""
-    if name in before.relation_names() and before.hidden == after.hidden:
+def _existing_relation(name: str, before: Dictionary) -> Iterator[Notice]:
+    if name in before.relation_names():
         yield _exists(f'relation "{bare_name(name)}"', states.DUPLICATE_TABLE)
 
 

@@ -4,7 +4,6 @@ Rows are deleted individually, so visibility, rollback and replication are those
 listed too, or included by CASCADE.
 """
 
-from collections.abc import Mapping
 from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
@@ -35,7 +34,7 @@ def truncate(session: CommandSession, database: CommandDatabase, statement: Trun
     tables = session.tables
     stores: dict[TableStore, None] = {}
     for name in statement.tables:
-        store = named_table(tables, name)
+        store = tables.get(name)
         if store is None and name not in session.dictionary.relation_names():
             hint = did_you_mean(name, tables)
             raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
@@ -83,30 +82,13 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
         raise
 
 
-def named_table(tables: Mapping[str, TableStore], name: str) -> TableStore | None:
-    """The table that a name means, which may begin with its schema; None where there is none.
-
-    Raises:
-        NotSupportedError: ``public.`` and a table that a temporary one hides.
-    """
-    schema, dot, plain = name.partition(".")
-    if schema not in ("public", "pg_temp"):
-        return tables.get(name)  # also one that has a dot in its name
-    found = tables.get(plain if dot else name)
-    if not dot or found is None:
-        return found
-    if schema == "public" and found.definition.is_temporary:
-        raise NotSupportedError(f'"{name}" while there is a temporary table of that name is not supported')
-    return found if schema == ("pg_temp" if found.definition.is_temporary else "public") else None
-
-
 def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, cascade: bool) -> None:
     waiting = list(stores)
     while waiting:
         parent = waiting.pop()
         for table, _ in session.dictionary.referencing(parent.name):
             child = session.tables[table.name]
-            if table.is_temporary != parent.definition.is_temporary or child in stores:
+            if child in stores:
                 continue
             if not cascade:
                 raise NotSupportedError(
@@ -122,6 +104,5 @@ def _restart(transaction: Transaction, names: set[str], user: str) -> None:
     for sequence in sorted((one for name in names for one in dictionary.sequences_of(name)), key=lambda one: one.name):
         statement = AlterSequence(sequence.name, SequenceOptions(restart=True))
         ddl = DdlText(f"ALTER SEQUENCE {quote_name(sequence.name)} RESTART", statement)
-        if sequence.id > 0:
-            ddl = ddl.executed_by(user)
+        ddl = ddl.executed_by(user)
         transaction.execute_ddl(ddl.statement, ddl.text)

@@ -55,6 +55,7 @@ from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
 from exdbsql.schema.model.access_actions import ConfigureRole
 
@@ -242,12 +243,10 @@ def _set_modes(session: CommandSession, modes: Modes, for_session: bool) -> Answ
 def _create_table_as(session: CommandSession, database: CommandDatabase, statement: CreateTableAs) -> Answer:
     names = session.names
     is_temporary = statement.on_commit is not None
-    if (
-        statement.if_not_exists
-        and names.is_relation(statement.name)
-        and names.is_temporary(statement.name) >= is_temporary
-    ):
-        session.notice(Notice(f'NOTICE: relation "{statement.name}" already exists, skipping', states.DUPLICATE_TABLE))
+    if statement.if_not_exists and names.is_relation(statement.name):
+        session.notice(
+            Notice(f'NOTICE: relation "{bare_name(statement.name)}" already exists, skipping', states.DUPLICATE_TABLE)
+        )
         return _done("CREATE TABLE AS")
     if not is_temporary:
         database.require_quorum()

@@ -129,8 +129,6 @@ def redact_values(error: Error, dictionary: Dictionary, user: str) -> None:
         return
     name = error.table
     table = dictionary.tables.get(name)
-    if table is not None and table.is_temporary and name not in dictionary.hidden:
-        return
     if isinstance(error, IntegrityError) and table is not None and error.message.startswith("update or delete"):
         name = next((key.parent for key in table.foreign_keys if key.name == error.constraint), name)
     if dictionary.access.allows(user, ObjectKey("table", name), "SELECT"):

@@ -15,7 +15,6 @@ from exdbsql.commands.resolution import WITH_NAMES, resolved_statement
 from exdbsql.commands.roles import AccessText, hide_passwords
 from exdbsql.commands.settings import Settings
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
-from exdbsql.commands.truncate import named_table
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.txn.catalogs import SessionCatalog
@@ -116,10 +115,10 @@ class SessionPlans:
 
     def require_privilege(self, table: Table, *privileges: str) -> None:
         """Raise 42501 unless the current role has one of the privileges."""
-        if not table.is_temporary:
-            self._confirm_login(wait=True)
-            key = ObjectKey("table", table.name)
-            self.authorization.access().require_use(self._settings.current_user, key, *privileges)
+        self._confirm_login(wait=not table.is_temporary)
+        self.authorization.access().require_use(
+            self._settings.current_user, ObjectKey("table", table.name), *privileges
+        )
 
     def require_create(self, *, temporary: bool) -> None:
         """Raise 42501 unless the current role may create a temporary relation. Permanent DDL checks its schema."""
@@ -301,7 +300,7 @@ class SessionPlans:
     def _missing_table(self, found: PlannedStatement | Control | DdlText) -> str:
         """What a COPY or TRUNCATE, which are not planned, will say where there is no such table; else ""."""
         names = found.tables if isinstance(found, Truncate) else (found.table,) if isinstance(found, Copy) else ()
-        missing = [name for name in names if name and named_table(self.catalog.tables, name) is None]
+        missing = [name for name in names if name and self.catalog.tables.get(name) is None]
         return f'relation "{missing[0]}" does not exist' if missing else ""
 
     def _wait_for_definitions(self, missing: str) -> None:

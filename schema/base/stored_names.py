@@ -3,6 +3,7 @@
 The stored name of an object in the schema public of the default database is its own name. Every other stored name has
 a prefix with the database and the schema. The default database is "" here, whatever clients call it. Logged DDL and
 stored expressions contain stored names as quoted identifiers, so they do not depend on a search path.
+Temporary objects are in the schema pg_temp of the default database, whatever the database of their session.
 """
 
 from typing import Final
@@ -13,6 +14,7 @@ SEPARATOR: Final = "\x01"
 PUBLIC_SCHEMA: Final = "public"
 TEMPORARY_SCHEMA: Final = "pg_temp"
 SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
+_TEMPORARY_PREFIX: Final = SEPARATOR.join(("", "", TEMPORARY_SCHEMA, ""))
 
 
 def stored_name(database: str, schema: str, name: str) -> str:
@@ -21,7 +23,7 @@ def stored_name(database: str, schema: str, name: str) -> str:
 
 
 def split_name(stored: str) -> tuple[str, str, str]:
-    """The database, schema and own name. Temporary relations have no prefix, so they seem to be in public."""
+    """The database, schema and own name."""
     prefix = STORED_PREFIX.match(stored)
     return ("", PUBLIC_SCHEMA, stored) if prefix is None else (prefix[1], prefix[2], stored[prefix.end() :])
 
@@ -29,6 +31,16 @@ def split_name(stored: str) -> tuple[str, str, str]:
 def bare_name(stored: str) -> str:
     """An object's own name."""
     return split_name(stored)[2]
+
+
+def temporary_name(name: str) -> str:
+    """The stored name of the temporary object that has the same own name."""
+    return _TEMPORARY_PREFIX + bare_name(name)
+
+
+def is_temporary_name(stored: str) -> bool:
+    """Whether a stored name is in the schema pg_temp."""
+    return stored.startswith(_TEMPORARY_PREFIX)
 
 
 def sibling_name(stored: str, name: str) -> str:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.manifests import extensions, install_hint, listing
-from exdbsql.schema.base.stored_names import bare_name, schema_of, split_name, stored_schema
+from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, schema_of, split_name, stored_schema
 from exdbsql.schema.changes.routine_drops import without_uses
 from exdbsql.schema.changes.routine_uses import Use, described, entries_with
 from exdbsql.schema.changes.view_dependencies import resolver
@@ -37,7 +37,7 @@ def dependents(dictionary: "Dictionary", name: str) -> list[Use]:
     own = bare_name(name)
     without = _without(dictionary, lambda other: bare_name(other) == own)
     found: list[Use] = []
-    temporary = [one for one in entries_with(dictionary, ("extension", own)) if _is_temporary(dictionary, *one)]
+    temporary = [one for one in entries_with(dictionary, ("extension", own)) if _is_temporary(one[1])]
     for part, _, value in entries_with(dictionary, ("extension", name)) + temporary * (name != own):
         found += [Use(one) for one in value if _has_support_from(dictionary, one, own)] if part == "routines" else ()
         members = (one for one in declared_members(part, value) if one.extension == own)
@@ -125,11 +125,7 @@ def _require_free_names(before: "Dictionary", made: "Dictionary") -> None:
         for key in getattr(before, part).changed_keys(entries := getattr(made, part)):
             for folder in listing("types", bare_name(key)) if key in entries else ():
                 extension = made.extensions.get(stored_schema(split_name(key)[0], folder.name))
-                if (
-                    extension
-                    and extension.schema == schema_of(key)
-                    and not _is_temporary(made, part, key, entries[key])
-                ):
+                if extension and extension.schema == schema_of(key):
                     raise ProgrammingError(f'type "{key}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
@@ -137,12 +133,9 @@ def _missing(before: "Dictionary", made: "Dictionary") -> Iterator[tuple[str, An
     """The changed entries that may use an absent extension. A temporary object has no database in its name."""
     for part, key, _, value in changed_entries(parts_of(before), parts_of(made)):
         for word, name, *_ in (term for term in made.terms_of(part, key) if len(term) > 1):
-            if word == "extension" and name not in made.extensions and not _is_temporary(made, part, key, value):
+            if word == "extension" and name not in made.extensions and value is not None and not _is_temporary(key):
                 yield part, key, value, name
 
 
-def _is_temporary(dictionary: "Dictionary", part: str, key: str, value: Any) -> bool:
-    if part in ("indexes", "triggers"):
-        relation = value.table if part == "indexes" else key
-        value = dictionary.tables.get(relation) or dictionary.views.get(relation)
-    return value is None or bool(getattr(value[0] if part == "routines" else value, "is_temporary", False))
+def _is_temporary(key: object) -> bool:
+    return isinstance(key, str) and is_temporary_name(key)

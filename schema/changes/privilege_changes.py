@@ -12,7 +12,6 @@ from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
     SYSTEM_SCHEMAS,
-    TEMPORARY_SCHEMA,
     bare_name,
     split_name,
     stored_schema,
@@ -177,12 +176,10 @@ class _Changes(RoleChanges):
         schemas = [require_schema(self.dictionary, name).name for name in action.schemas]
         found = [one for one in routines_in(self.dictionary, schemas) if one.kind in _ROUTINE_WORDS[action.kind]]
         for name in action.routines:
-            if split_name(name.name)[1] in (*SYSTEM_SCHEMAS, TEMPORARY_SCHEMA) or (
+            if split_name(name.name)[1] in SYSTEM_SCHEMAS or (
                 not matching(self.dictionary, name) and self._is_registered(name.name)
             ):
-                self.notices.append(
-                    "NOTICE: privileges on built-in and temporary functions are not supported, skipping"
-                )
+                self.notices.append("NOTICE: privileges on built-in functions are not supported, skipping")
             else:
                 found.append(find_routine(self.dictionary, name))
         return [one.key for one in found]

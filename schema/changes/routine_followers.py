@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
 from exdbsql.schema.changes.routine_renames import with_followed_names, with_values
@@ -85,7 +85,7 @@ def _binding_error(dictionary: "Dictionary", text: StoredText) -> Error | None:
 
 def _applies(before: "Dictionary", name: str, owner: Any) -> bool:
     """A permanent routine never means a temporary relation, even if it has the same name."""
-    return not isinstance(owner, Routine) or owner.is_temporary or not Names(before).is_temporary(name)
+    return not isinstance(owner, Routine) or owner.is_temporary or not is_temporary_name(name)
 
 
 def _names(before: "Dictionary", text: StoredText) -> Names:

@@ -1,67 +1,76 @@
 """Combines a session's temporary definitions with the permanent ones, at the cost of the temporary ones."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import EMPTY_MAP
+from exdbsql.schema.base.stored_names import stored_schema
+from exdbsql.schema.model.access import Access, Acl
 from exdbsql.schema.model.ddl_actions import SetType
-from exdbsql.schema.model.ddl_statements import AlterTable, CreateTable, DdlStatement
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dependencies import expression_terms
 from exdbsql.schema.model.stored_calls import calls_in
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
+_DROPPED_ROLE: Final = "pg_dropped_role"
+"""Replaces a dropped role in the lists of temporary objects. No role can have this name."""
+
 
 def merged_dictionary(below: "Dictionary", temporary: "Dictionary") -> "Dictionary":
-    """What a session sees. A temporary table or view hides the permanent one of its name, and its indexes and comments."""
-    names = [*temporary.tables, *temporary.views]
-    hidden = [name for name in names if name in below.tables or name in below.views]
-    disowned = [(one.name, replace(one, owned_by=None)) for name in hidden for one in below.sequences_of(name)]
-    indexes = [index.name for name in hidden for index in below.indexes_of(name)]
-    comments = [key for name in names for key in below.comments_on(name)]
-    access, lists = below.access, temporary.access.objects
-    return replace(
-        below,
-        tables=below.tables.edited(temporary.tables.items(), hidden),
-        indexes=below.indexes.edited(temporary.indexes.items(), indexes),
-        sequences=below.sequences.updated([*disowned, *temporary.sequences.items()]),
-        views=below.views.edited(temporary.views.items(), hidden),
-        comments=below.comments.edited(temporary.comments.items(), comments),
-        hidden=frozenset(hidden),
-        routines=below.routines.updated(temporary.routines.items()),
-        triggers=below.triggers.edited(temporary.triggers.items(), hidden),
-        access=replace(access, objects=access.objects.updated(lists.items())) if lists else access,
-    )
+    """The permanent and the temporary definitions of a session."""
+    access, own = below.access, with_current_roles(temporary.access, below.access)
+    if own.objects or own.view_options:
+        objects = access.objects.updated(own.objects.items())
+        access = replace(access, objects=objects, view_options=access.view_options | own.view_options)
+    parts = ("tables", "indexes", "sequences", "views", "comments", "routines", "triggers")
+    merged = {part: getattr(below, part).updated(getattr(temporary, part).items()) for part in parts}
+    return replace(below, access=access, **merged)
+
+
+def with_current_roles(own: Access, permanent: Access) -> Access:
+    """The privileges of temporary objects after the renames and drops of roles, which do not visit the sessions."""
+    if own.roles is permanent.roles:
+        return own
+    changed = list(own.roles.changed_keys(permanent.roles)) if own.objects else []
+    by_id = {permanent.roles[name].id: name for name in changed if name in permanent.roles}
+    new = {name: by_id.get(own.roles[name].id, _DROPPED_ROLE) for name in changed if name in own.roles}
+
+    def renamed(acl: Acl) -> Acl:
+        grants = (
+            g._replace(grantee=new.get(g.grantee, g.grantee), grantor=new.get(g.grantor, g.grantor)) for g in acl.grants
+        )
+        return Acl(new.get(acl.owner, acl.owner), frozenset(grants))
+
+    lists = [(key, renamed(acl)) for key, acl in own.objects.items()]
+    return replace(own, roles=permanent.roles, objects=own.objects.updated(lists))
+
+
+def with_defaults_of(below: "Dictionary", database: str) -> "Dictionary":
+    """The dictionary in which the default privileges of a session's database apply to pg_temp."""
+    access = below.access
+    if not (database and access.defaults):
+        return below
+    scope = stored_schema(database, "")
+    own = [(key._replace(schema=""), grants) for key, grants in access.defaults.items() if key.schema == scope]
+    return replace(below, access=replace(access, defaults=EMPTY_MAP.updated(own)))
 
 
 def with_borrowed(temporary: "Dictionary", below: "Dictionary", statement: DdlStatement) -> "Dictionary":
     """The dictionary on which a statement about temporary objects runs.
 
-    It borrows the permanent types, schemas and extensions, and the permanent routines, sequences and indexes whose names the statement would use or take.
-    Some of these are found by name alone, so temporary ones must get other names.
+    It borrows the permanent types, schemas, extensions and default privileges, and the routines and sequences in use.
     """
-    tables = {*temporary.tables, *([statement.table.name] if isinstance(statement, CreateTable) else ())}
-    made = replace(temporary, types=below.types, schemas=below.schemas, extensions=below.extensions)
+    access = replace(temporary.access, defaults=below.access.defaults)
+    made = replace(temporary, types=below.types, schemas=below.schemas, extensions=below.extensions, access=access)
     made = _with_routines(made, below, temporary)
-    while True:
-        after = made.with_ddl(statement)
-        made = _with_routines(made, below, after, *_using_expressions(statement))
-        names = [name for name in _names_in_use(after, statement) if name not in tables]
-        sequences = {
-            name: replace(below.sequences[name], owned_by=None)
-            for name in names
-            if name in below.sequences and name not in made.sequences
-        }
-        indexes = {
-            name: below.indexes[name]
-            for name in names
-            if name in below.indexes and name not in made.indexes and below.indexes[name].table not in tables
-        }
-        if not (sequences or indexes):
-            return made
-        made = replace(made, sequences=made.sequences.updated(sequences), indexes=made.indexes.updated(indexes))
+    after = made.with_ddl(statement)
+    made = _with_routines(made, below, after, *_using_expressions(statement))
+    used = filter(below.sequences.__contains__, _names_in_use(after, statement))
+    sequences = {name: replace(below.sequences[name], owned_by=None) for name in used}
+    return replace(made, sequences=made.sequences.updated(sequences))
 
 
 def _with_routines(made: "Dictionary", below: "Dictionary", users: "Dictionary", *texts: str) -> "Dictionary":
@@ -84,7 +93,6 @@ def _using_expressions(statement: DdlStatement) -> list[str]:
 
 
 def _names_in_use(dictionary: "Dictionary", statement: DdlStatement) -> Iterator[str]:
-    yield from dictionary.relation_names()
     terms = [*dictionary.references.entries]
     terms += [term for text in _using_expressions(statement) for term in expression_terms(text, "")]
     yield from (term[1] for term in terms if term[0] == "name")
@@ -98,5 +106,4 @@ def without_borrowed(made: "Dictionary") -> "Dictionary":
         extensions=EMPTY_MAP,
         routines=made.routines.without(name for name, group in made.routines.items() if not group[0].is_temporary),
         sequences=made.sequences.without(name for name, one in made.sequences.items() if one.id > 0),
-        indexes=made.indexes.without(name for name, one in made.indexes.items() if one.table not in made.tables),
     )

@@ -8,7 +8,7 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.routine_entries import with_triggers
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey, schema_key
+from exdbsql.schema.model.access import ObjectKey, schema_key
 from exdbsql.schema.model.ddl_actions import SetFiring
 from exdbsql.schema.model.expressions import row_references
 from exdbsql.schema.model.routine_lookup import find_routine, written_name
@@ -27,13 +27,8 @@ def _relation_key(dictionary: "Dictionary", name: str, role: str) -> ObjectKey:
         dictionary.table(name)
     if name not in dictionary.views and (name not in dictionary.tables or dictionary.tables[name].query is not None):
         raise ProgrammingError(f'relation "{name}" cannot have triggers', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
-    dictionary.access.require(_on_relation(dictionary, name, role), schema_key(name), "USAGE")
+    dictionary.access.require(role, schema_key(name), "USAGE")
     return ObjectKey("view" if name in dictionary.views else "table", name)
-
-
-def _on_relation(dictionary: "Dictionary", name: str, role: str) -> str:
-    """The role whose rights to a relation count. A session has all rights to its temporary relations."""
-    return SUPERUSER if (dictionary.tables.get(name) or dictionary.views[name]).is_temporary else role
 
 
 def _split(dictionary: "Dictionary", relation: str, name: str) -> tuple[Trigger | None, list[Trigger]]:
@@ -48,7 +43,7 @@ def _existing(dictionary: "Dictionary", relation: str, name: str, role: str) -> 
     if found is None:
         message = f'trigger "{name}" for table "{relation}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
-    dictionary.access.require_owner(_on_relation(dictionary, relation, role), key)
+    dictionary.access.require_owner(role, key)
     return found, others
 
 
@@ -63,7 +58,7 @@ def create_trigger(dictionary: "Dictionary", statement: ddl.CreateTrigger) -> "D
     key = _relation_key(dictionary, trigger.relation, role)
     table = dictionary.tables.get(trigger.relation)
     _check_kind(trigger, is_view=table is None)
-    dictionary.access.require(_on_relation(dictionary, key.name, role), key, "TRIGGER")
+    dictionary.access.require(role, key, "TRIGGER")
     _check_clauses(trigger)
     _check_transition_tables(trigger, is_view=table is None)
     _check_condition(trigger, table)

@@ -1,17 +1,12 @@
 """Parses relation names and column lists in DDL."""
 
-from typing import Final
-
-from exdbsql.schema.base import stored_names
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.types.token_reader import TokenReader
 
-TEMPORARY_SCHEMA: Final = stored_names.TEMPORARY_SCHEMA
-
 
 def read_relation_name(reader: TokenReader) -> str:
-    """Consume a possibly qualified name and return the stored name. ``pg_temp.`` stays part of it."""
+    """Consume a possibly qualified name and return the stored name."""
     start = reader.offset
     return reader.object_name(reader.dotted_name(), start, reader.previous_end())
 

@@ -12,6 +12,7 @@ from exdbsql.schema.base.stored_names import (
     bare_name,
     schema_of,
     stored_schema,
+    temporary_name,
 )
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.changes.routine_uses import call_name
@@ -91,11 +92,10 @@ class ResolvingReader(TokenReader):
         with self.at(start):
             if self._creates and not self._created:
                 self._created[parts] = self._new(parts)
-            if parts[:-1] == (TEMPORARY_SCHEMA,):
-                return super().object_name(parts, start, end)
             self._require_schema(parts)
             resolve = self._names.type if self._names_types else self._names.relation
-            stored = self._created.get(parts) or resolve(parts)
+            is_source = self._tokens[self._next - 2 * len(parts)].is_word("like")
+            stored = resolve(parts) if is_source or parts not in self._created else self._created[parts]
             if self._drops and self._names_types and stored not in self._names.dictionary.types:
                 self._refuse_member("type", parts, listing("types", parts[-1]))
         self.note_name(stored, parts, start, end)
@@ -154,7 +154,7 @@ class ResolvingReader(TokenReader):
         if parts[:-1] not in ((), (TEMPORARY_SCHEMA,), ("public",)) or bare_name(parts[-1]) != parts[-1]:
             message = "cannot create temporary relation in non-temporary schema"
             raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
-        return parts[-1]
+        return temporary_name(parts[-1])
 
     def schema_name(self) -> str:
         """Consume the name of a schema of the session's database."""
@@ -182,7 +182,7 @@ class ResolvingReader(TokenReader):
     def resolve(self, reference: Reference) -> None:
         """Replace a name in an expression or a query."""
         names, parts = self._names, reference.parts
-        if reference.kind == "qualifier" or (len(parts) > 1 and parts[-2] in (*SYSTEM_SCHEMAS, TEMPORARY_SCHEMA)):
+        if reference.kind == "qualifier" or (len(parts) > 1 and parts[-2] in SYSTEM_SCHEMAS):
             return
         if reference.kind == "string" and names.is_relation(names.relation((".".join(parts),))):
             parts = (".".join(parts),)  # sequence functions also find a name with dots that lacks its quotes

@@ -3,7 +3,6 @@
 from typing import Final, cast
 
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, quote_name
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, stored_name
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
@@ -32,8 +31,7 @@ def stored_routine(
     """The stored name of the routine that is `wanted`, or else of a new one."""
     if isinstance(reader, ResolvingReader):
         return reader.routine_name(*written, wanted)
-    parts = written[0]
-    return stored_name("", *parts) if parts[:-1] == (TEMPORARY_SCHEMA,) else reader.object_name(*written)
+    return reader.object_name(*written)
 
 
 def read_routine_name(reader: TokenReader, kind: str) -> RoutineName:

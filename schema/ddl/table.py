@@ -7,10 +7,11 @@ from dataclasses import replace
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.constraints import TableDraft, read_column_constraint, read_table_constraint, within
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
-from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.storage import accept_parameters, accept_tablespace
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import CreateTable, CreateTableLike, LikeClause
@@ -66,8 +67,8 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
         raise reader.syntax_error(expected="TABLE")
     if_not_exists = read_if_not_exists(reader)
     name = read_relation_name(reader)
-    is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
-    draft = TableDraft(name.removeprefix(f"{TEMPORARY_SCHEMA}."))
+    is_temporary |= is_temporary_name(name)
+    draft = TableDraft(temporary_name(name) if is_temporary else name)
     head = reader.slice(create.start, reader.offset)
     elements, clauses = _read_elements(reader, draft)
     tail_start = reader.previous_end()

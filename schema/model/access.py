@@ -151,6 +151,8 @@ def initial_acl(kind: str, owner: str, name: str = PUBLIC_SCHEMA) -> Acl:
     grants = [Grant(owner, privilege, owner) for privilege in PRIVILEGES[kind]]
     if kind != "schema" or bare_name(name) in (PUBLIC_SCHEMA, TEMPORARY_SCHEMA, *SYSTEM_SCHEMAS):
         grants += [Grant(PUBLIC, privilege, owner) for privilege in _PUBLIC_PRIVILEGES.get(kind, ())]
+    if (kind, name) == ("schema", TEMPORARY_SCHEMA):  # The session requires TEMPORARY on its database instead.
+        grants.append(Grant(PUBLIC, "CREATE", owner))
     return Acl(owner, frozenset(grants))
 
 

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, split_name
+from exdbsql.schema.base.stored_names import is_temporary_name, split_name
 from exdbsql.schema.model.access import SIGNATURE_SEPARATOR, ObjectKey
 from exdbsql.schema.model.routine_types import shown_type
 
@@ -110,7 +110,7 @@ class Routine:
     @property
     def is_temporary(self) -> bool:
         """Whether it belongs to one session."""
-        return split_name(self.name)[1] == TEMPORARY_SCHEMA
+        return is_temporary_name(self.name)
 
     @property
     def inputs(self) -> tuple[Argument, ...]:

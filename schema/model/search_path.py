@@ -16,9 +16,11 @@ from exdbsql.schema.base.stored_names import (
     SYSTEM_SCHEMAS,
     TEMPORARY_SCHEMA,
     bare_name,
+    is_temporary_name,
     split_name,
     stored_name,
     stored_schema,
+    temporary_name,
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
@@ -109,10 +111,14 @@ class Names:
 
     @cached_property
     def searched(self) -> tuple[str, ...]:
-        """The schemas of the path that exist and that the role may use."""
+        """The schemas of the path that exist and that the role may use, without pg_temp."""
+        return tuple(name for name in self._listed if name != TEMPORARY_SCHEMA)
+
+    @cached_property
+    def _listed(self) -> tuple[str, ...]:
         path = self.path
         names = dict.fromkeys(path.user if name == "$user" else name for name in path.schemas)
-        return tuple(name for name in names if name in SYSTEM_SCHEMAS or self._is_usable(name))
+        return tuple(name for name in names if name in (*SYSTEM_SCHEMAS, TEMPORARY_SCHEMA) or self._is_usable(name))
 
     def _is_usable(self, schema: str) -> bool:
         key = ObjectKey("schema", stored_schema(self.path.database, schema))
@@ -143,18 +149,9 @@ class Names:
         is_hidden = any(one in holder for one in self.candidates((name,)) for holder in holders)
         return "" if self.reaches(folder, None) and not is_hidden else f"{quote_name(schema)}."
 
-    def is_temporary(self, stored: str) -> bool:
-        """Whether a stored name belongs to a temporary relation."""
-        known = self.dictionary
-        if stored in known.sequences:
-            return known.sequences[stored].id < 0
-        name = known.indexes[stored].table if stored in known.indexes else stored
-        relation = known.tables.get(name) or known.views.get(name) or known.table_of_key(name)
-        return relation is not None and relation.is_temporary
-
     def in_database(self, stored: str) -> bool:
         """Whether an object is temporary or belongs to the session's database."""
-        return split_name(stored)[0] == self.path.database or self.is_temporary(stored)
+        return split_name(stored)[0] == self.path.database or is_temporary_name(stored)
 
     def is_relation(self, stored: str) -> bool:
         """Whether a relation has this stored name."""
@@ -162,29 +159,7 @@ class Names:
 
     def relation(self, parts: Sequence[str]) -> str:
         """The stored name for ``[[database.]schema.]name``. The relation need not exist."""
-        if tuple(parts[:-1]) in ((), (TEMPORARY_SCHEMA,)) and self.is_temporary(parts[-1]):
-            note_names(parts[-1])
-            return parts[-1]
         return self._resolve(parts, self.is_relation)
-
-    def is_hidden(self, parts: Sequence[str]) -> bool:
-        """Whether a qualified name means a permanent relation whose stored name a temporary one has taken."""
-        return tuple(parts[-2:-1]) == (PUBLIC_SCHEMA,) and self.relation(parts) in self.dictionary.hidden
-
-    def exactly(self, parts: Sequence[str]) -> str:
-        """Like `relation`, but a name in the schema public never means a temporary relation.
-
-        Raises:
-            ProgrammingError: 42P01, only a temporary relation has the name.
-            NotSupportedError: a temporary relation hides the permanent one.
-        """
-        name = self.relation(parts)
-        if tuple(parts[-2:-1]) == (PUBLIC_SCHEMA,) and self.is_temporary(name):
-            if name not in self.dictionary.hidden:
-                raise ProgrammingError(f'relation "public.{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
-            kind = self.dictionary.kind_of_relation(name).lower()
-            raise NotSupportedError(f'"public.{name}" while a temporary {kind} hides it is not supported')
-        return name
 
     def type(self, parts: Sequence[str]) -> str:
         """Like `relation`, for a user-defined type."""
@@ -193,25 +168,25 @@ class Names:
     def loosely(self, name: str, parts: Sequence[str]) -> str:
         """The relation whose own name is `name`, which may contain dots, or else the one that `parts` name."""
         whole = self.relation((name,))
-        return whole if self.is_relation(whole) else self.exactly(parts)
+        return whole if self.is_relation(whole) else self.relation(parts)
 
     def constraint(self, parts: Sequence[str]) -> str:
         """Like `relation`, for a constraint."""
         tables_with = self.dictionary.tables_with_constraint
-        if any(table.is_temporary for table in tables_with(parts[0])):
-            return parts[0]
         return self._resolve(parts, lambda name: bool(tables_with(name)))
 
     def new(self, parts: Sequence[str]) -> str:
         """The stored name for an object that is being created."""
+        if len(parts) == 1 and self._listed[:1] == (TEMPORARY_SCHEMA,):
+            return temporary_name(parts[0])
         if len(parts) == 1 and not self.searched:
             raise ProgrammingError("no schema has been selected to create in", sqlstate=sqlstate.INVALID_SCHEMA_NAME)
-        return self._resolve(parts, lambda _: False)
+        return self.candidates(parts)[0]
 
     def type_or_relation(self, parts: Sequence[str]) -> str:
         """Like `type`, but a table or view stands for its row type."""
-        stored = self.type(parts)
-        return stored if stored in self.dictionary.types else self.relation(parts)
+        known = self.dictionary
+        return self._resolve(parts, lambda name: name in known.types or name in known.tables or name in known.views)
 
     def routines(self, parts: Sequence[str]) -> list[Routine]:
         """The routines that ``[[database.]schema.]name`` may mean, in the order of the path.
@@ -231,8 +206,15 @@ class Names:
         return quote_name(name) if first == stored and not qualified else f"{quote_name(schema)}.{quote_name(name)}"
 
     def _resolve(self, parts: Sequence[str], exists: Callable[[str], bool]) -> str:
+        """The first candidate that exists. A session searches pg_temp first, unless its path gives it a position."""
         candidates = self.candidates(parts)
-        return next(filter(exists, candidates), candidates[0]) if len(candidates) > 1 else candidates[0]
+        first = candidates[0]
+        if len(parts) == 1 and not self.path.is_stored and parts[0] == bare_name(parts[0]):
+            note_names(temporary := temporary_name(parts[0]))
+            candidates.insert(
+                self._listed.index(TEMPORARY_SCHEMA) if TEMPORARY_SCHEMA in self._listed else 0, temporary
+            )
+        return next(filter(exists, candidates), first) if len(candidates) > 1 else first
 
     def candidates(self, parts: Sequence[str]) -> list[str]:
         """The stored names that a name may mean, in the order of the path. The plan being made depends on them."""
@@ -243,6 +225,8 @@ class Names:
             if not (self.path.is_stored or self.in_database(name)):
                 raise NotSupportedError(f'cross-database references are not implemented: "{name}"')
             candidates = [name]
+        elif tuple(parts[-2:-1]) == (TEMPORARY_SCHEMA,):
+            candidates = [temporary_name(name)]
         else:
             schemas = parts[-2:-1] or self.searched or ("",)
             candidates = [stored_name(database, schema, name) for schema in schemas]
@@ -262,13 +246,13 @@ class Names:
 
     def is_visible(self, stored: str) -> bool:
         """Whether the unqualified name of a relation or type means that object."""
-        resolve = self.type if stored in self.dictionary.types else self.relation
+        resolve = self.type_or_relation if stored in self.dictionary.types else self.relation
         return resolve((bare_name(stored),)) == stored
 
     def qualified(self, stored: str) -> str:
         """``schema.name`` as SQL text."""
         _, schema, name = split_name(stored)
-        return f"{TEMPORARY_SCHEMA if self.is_temporary(stored) else quote_name(schema)}.{quote_name(name)}"
+        return f"{quote_name(schema)}.{quote_name(name)}"
 
     def shown(self, stored: str) -> str:
         """An object's name as SQL text, qualified unless it is visible."""
@@ -305,8 +289,8 @@ class _VisibleTypes(TypeScope):
         schema, is_qualified, name = spelling.partition(SEPARATOR)
         if not is_qualified:
             stored = names.type_or_relation((spelling,))
-        elif schema == TEMPORARY_SCHEMA and names.is_temporary(name):
-            stored = name
+        elif schema == TEMPORARY_SCHEMA:
+            stored = temporary_name(name)
         else:
             stored = stored_name(names.path.database, schema, name) if schema else spelling
         note_names(relation_of(stored))

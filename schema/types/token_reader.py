@@ -6,7 +6,7 @@ from types import MappingProxyType
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import NOT_A_NAME, check_name, quote_name
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA, temporary_name
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.types.sql_types import SqlType
@@ -122,9 +122,9 @@ class TokenReader:
         return tuple(parts)
 
     def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
-        """The stored name for a name between two offsets. ``pg_temp.`` stays part of it."""
+        """The stored name for a name between two offsets."""
         if parts[:-1] == (TEMPORARY_SCHEMA,):
-            return ".".join(parts)
+            return temporary_name(parts[-1])
         if parts[:-1] not in ((), (PUBLIC_SCHEMA,)):
             raise self.not_supported(
                 "a schema other than public in a list of definitions",

@@ -7,11 +7,10 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
-from exdbsql.engine.query.runtime.digests import HiddenTable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, TEMPORARY_SCHEMA
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names, split_identifiers
 from exdbsql.schema.types.sql_types import TEXT
@@ -83,9 +82,8 @@ def _in_session(resolve: Callable[[Names, str], str], transaction: Any, text: st
 
 def _sequence(names: Names, text: str) -> str:
     parts = split_identifiers(text)
-    return text if parts[:-1] == (TEMPORARY_SCHEMA,) else quote_name(names.loosely(".".join(parts), parts))
+    return quote_name(names.loosely(".".join(parts), parts))
 
 
 def _table(names: Names, text: str) -> str:
-    parts = split_identifiers(text)
-    return HiddenTable(parts[-1]) if names.is_hidden(parts) else names.loosely(text, parts)
+    return names.loosely(text, split_identifiers(text))

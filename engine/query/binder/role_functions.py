@@ -66,8 +66,6 @@ class PrivilegeInquiry:
         if routine is not None and routine.key is None:
             return access.is_superuser(name) or ("EXECUTE", False) in wanted
         key = routine and routine.key if self._kind == "function" else self._object(target)
-        if key is not None and self._kind in ("table", "sequence") and self._names.is_temporary(key.name):
-            return True
         return None if key is None else any(access.allows(name, key, one, grantable=option) for one, option in wanted)
 
     def _role(self, role: str | int) -> str:
@@ -103,7 +101,7 @@ class PrivilegeInquiry:
             return None if name is None else ObjectKey("schema", self._names.schemas.get(name, name))
         if isinstance(target, int):
             return relation_key(self._dictionary, self._relations.get(target, ""))
-        key = relation_key(self._dictionary, self._names.exactly(split_identifiers(target)))
+        key = relation_key(self._dictionary, self._names.relation(split_identifiers(target)))
         if key is None:
             raise ProgrammingError(f'relation "{target}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return key

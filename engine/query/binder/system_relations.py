@@ -93,8 +93,7 @@ def _unpopulated_reader(name: str) -> _Reader:
 
 def _sequence_reader(context: StatementContext, name: str) -> _Reader:
     sequence = context.dictionary.sequences[name]
-    if sequence.id > 0:
-        context.requirements.append(Requirement(ObjectKey("sequence", name), "SELECT"))
+    context.requirements.append(Requirement(ObjectKey("sequence", name), "SELECT"))
 
     def read(transaction: Any) -> list[tuple[Any, ...]]:
         value, is_called = transaction.sequences.position(sequence)

@@ -8,6 +8,7 @@ from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.engine.query.catalog.standard_routines import yes
 from exdbsql.engine.query.functions.registry import folder_of
+from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.model.access import PUBLIC, ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
@@ -25,9 +26,7 @@ def _relations(source: CatalogSource) -> list[str]:
 
 def _tables(source: CatalogSource) -> Rows:
     for name in _relations(source):
-        kind = (
-            "VIEW" if name in source.views else "LOCAL TEMPORARY" if source.names.is_temporary(name) else "BASE TABLE"
-        )
+        kind = "VIEW" if name in source.views else "LOCAL TEMPORARY" if is_temporary_name(name) else "BASE TABLE"
         yield *source.full_name(name), kind, yes(kind != "VIEW"), "NO", *[None] * 6
 
 
@@ -181,7 +180,7 @@ def _schemata(source: CatalogSource) -> Rows:
 def _table_privileges(source: CatalogSource) -> Rows:
     for name in _relations(source):
         owner, grants = source.access.acl(ObjectKey("view" if name in source.views else "table", name))
-        for grantee, privilege, grantor, grantable in () if source.names.is_temporary(name) else sorted(grants):
+        for grantee, privilege, grantor, grantable in sorted(grants):
             flags = yes(grantable or grantee == owner), yes(privilege == "SELECT")
             yield grantor, "PUBLIC" if grantee == PUBLIC else grantee, *source.full_name(name), privilege, *flags
 

@@ -58,7 +58,7 @@ class Lookups:
             return self._source.namespaces[parts[-1]]
         if parts[-1] in oids.CATALOGS and parts[:-1] in ((), ("pg_catalog",)):
             return oids.CATALOGS[parts[-1]]
-        if (oid := oids.class_oid(self._names.exactly(parts))) not in self._source.relations:
+        if (oid := oids.class_oid(self._names.relation(parts))) not in self._source.relations:
             raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return oid
 

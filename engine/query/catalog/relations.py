@@ -36,7 +36,7 @@ def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, colu
         relfilenode=class_oid(name), reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
         relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relhastriggers=name in source.triggered_relations,
         relreplident="d" if kind in "rm" else "n",
-        relacl=None if kind == "i" or is_temporary else roles.acl_items(source.access, key),
+        relacl=None if kind == "i" else roles.acl_items(source.access, key),
     )  # fmt: skip
 
 

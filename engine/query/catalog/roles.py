@@ -27,8 +27,9 @@ _HIDDEN: Final = "********"
 
 
 def owner_id(access: Access, key: ObjectKey) -> int:
-    """The OID of an object's owner."""
-    return access.roles[access.acl(key).owner].id
+    """The OID of an object's owner. It is 0 for a temporary object whose owner was dropped."""
+    owner = access.roles.get(access.acl(key).owner)
+    return 0 if owner is None else owner.id
 
 
 def acl_items(access: Access, key: ObjectKey) -> Array | None:

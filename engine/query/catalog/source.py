@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.functions.registry import REGISTRY, Entries, folder_of
 from exdbsql.schema.base.manifests import Manifest, manifests
-from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
@@ -185,7 +185,7 @@ class CatalogSource(ABC):
     @cached_property
     def namespaces(self) -> dict[str, int]:
         """The OIDs of all schemas, by name."""
-        temporary = any(map(self.names.is_temporary, (*self.tables, *self.views, *self.sequences)))
+        temporary = any(map(is_temporary_name, (*self.tables, *self.views, *self.sequences)))
         temporary |= any(one.is_temporary for one in self.routines)
         names = ["pg_catalog", *self.names.schemas, "information_schema", *[TEMPORARY_SCHEMA] * temporary]
         return {name: oids.namespace_oid(name) for name in names}
@@ -203,8 +203,7 @@ class CatalogSource(ABC):
 
     def schema(self, stored: str) -> str:
         """The name of an object's schema."""
-        owner = self.indexes[stored].table if stored in self.indexes else stored
-        return TEMPORARY_SCHEMA if self.names.is_temporary(owner) else split_name(stored)[1]
+        return split_name(stored)[1]
 
     def namespace(self, stored: str) -> int:
         """The OID of an object's schema."""

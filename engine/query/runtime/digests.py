@@ -15,21 +15,14 @@ from exdbsql.schema.types.codec import pack
 _BITS = 128
 
 
-class HiddenTable(str):
-    """The name of a permanent table that a temporary one hides."""
-
-    __slots__ = ()
-
-
 def table_digest(transaction: Transaction, name: str) -> str:
     """The digest of the rows that the transaction sees, and how many there are.
 
     Raises:
         ProgrammingError: no such table (42P01), or no SELECT privilege (42501).
     """
-    store = transaction.permanent_table(name) if isinstance(name, HiddenTable) else transaction.table(name)
-    if not store.definition.is_temporary:
-        transaction.below.access.require_use(transaction.given_values.current_user, ObjectKey("table", name), "SELECT")
+    store = transaction.table(name)
+    transaction.access_to(name).require_use(transaction.given_values.current_user, ObjectKey("table", name), "SELECT")
     rows = transaction.rows(store)
     return digest_text(hash_sum(rows), len(rows))
 

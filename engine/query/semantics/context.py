@@ -21,7 +21,6 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Table, View
@@ -265,18 +264,17 @@ class StatementContext:
         self.next_rel, self.next_cte = inner.next_rel, inner.next_cte
         self.tables.update(inner.tables)
         self.require(view, "SELECT")
-        access, role = self.dictionary.access, None
-        if not view.is_temporary:
-            is_invoker = (view.name, "security_invoker") in access.view_options
-            role = "" if is_invoker else access.acl(ObjectKey("view", view.name)).owner
+        access = self.dictionary.access
+        is_invoker = (view.name, "security_invoker") in access.view_options
+        role = "" if is_invoker else access.acl(ObjectKey("view", view.name)).owner
         self.requirements += [one._replace(role=role) if one.role is None else one for one in inner.requirements]
 
     def require(self, relation: Table | View, privilege: str) -> None:
-        """Record a privilege that the statement needs. Temporary relations need none."""
+        """Record a privilege that the statement needs."""
         if privilege != "SELECT" and isinstance(relation, Table) and relation.query is not None:
             raise self.error(None, f'cannot change materialized view "{relation.name}"', sqlstate.WRONG_OBJECT_TYPE)
         needed = Requirement(ObjectKey("view" if isinstance(relation, View) else "table", relation.name), privilege)
-        if not relation.is_temporary and needed not in self.requirements:
+        if needed not in self.requirements:
             self.requirements.append(needed)
 
     # names and errors
@@ -284,19 +282,13 @@ class StatementContext:
     def relation_name(self, node: syntax.TableRef) -> str:
         """The stored name of a relation, which need not exist."""
         try:
-            return self.names.exactly(node.parts)
+            return self.names.relation(node.parts)
         except DatabaseError as error:
             self.located(error, node)
 
     def view(self, node: syntax.TableRef) -> View | None:
         """Resolve a view name, or return None."""
-        view = self.dictionary.views.get(self.relation_name(node))
-        if view is not None and self.dictionary.hidden:
-            hidden = read_relations(view.query) & self.dictionary.hidden
-            if hidden:
-                what = f'the view "{view.name}" while a temporary table hides its table "{min(hidden)}"'
-                raise self.unsupported(node, what)
-        return view
+        return self.dictionary.views.get(self.relation_name(node))
 
     def table(self, node: syntax.TableRef, privilege: str | None = "SELECT") -> Table:
         """Resolve a table name, and require a privilege on the table."""

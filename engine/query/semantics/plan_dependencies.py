@@ -82,7 +82,7 @@ class PlanDependencies:
 
 def _visible(names: Names) -> tuple[object, ...]:
     """What the meaning of any name depends on."""
-    return names.searched, names.dictionary.hidden, bool(names.dictionary.routines), names.extensions
+    return names.searched, bool(names.dictionary.routines), names.extensions
 
 
 def _with_references(dictionary: Dictionary, names: set[str]) -> set[str]:

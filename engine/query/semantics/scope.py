@@ -17,8 +17,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
-from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
@@ -86,7 +85,7 @@ class Source:
 
 def schemas_of(relation: Table | View) -> tuple[str, ...]:
     """The schemas that can qualify the columns of a relation."""
-    return (PUBLIC_SCHEMA, TEMPORARY_SCHEMA) if relation.is_temporary else (split_name(relation.name)[1],)
+    return (split_name(relation.name)[1],)
 
 
 def _conflict(one: Source, other: Source) -> bool:

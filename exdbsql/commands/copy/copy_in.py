@@ -19,7 +19,6 @@ from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatement
-from exdbsql.commands.truncate import named_table
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
@@ -236,7 +235,7 @@ def _first_wrong(planned: PlannedStatement, transaction: Transaction, rows: Sequ
 
 def _table_of(session: CommandSession, copy: Copy) -> Table:
     dictionary = session.dictionary
-    store = named_table(session.tables, copy.table)
+    store = session.tables.get(copy.table)
     if store is not None:
         return store.definition
     if (view := dictionary.views.get(copy.table)) is not None:

@@ -9,7 +9,6 @@ from exdbsql.commands.copy.copy_in import check_forced, column_names, no_relatio
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.result_rows import ResultRows
-from exdbsql.commands.truncate import named_table
 from exdbsql.common.result import Answer, ColumnInfo, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_names
@@ -65,7 +64,7 @@ class CopyOut:
 
 def _query_of(session: CommandSession, copy: Copy) -> str:
     dictionary = session.dictionary
-    store = named_table(session.tables, copy.table)
+    store = session.tables.get(copy.table)
     if store is None:
         if copy.table in dictionary.views:
             raise ProgrammingError(

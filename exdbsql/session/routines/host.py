@@ -102,8 +102,6 @@ class SessionHost:
         return next(one for one in self.session.dictionary.routines[call.trigger.function] if not one.inputs)
 
     def _owner(self, routine: Routine) -> str:
-        if routine.is_temporary:
-            return self.session.settings.selected_role
         return self.session.dictionary.access.acl(routine.key).owner
 
     def _compile(self, call: RoutineCall | TriggerCall) -> Callable[..., Any]:

@@ -202,8 +202,6 @@ def test_the_digest_of_a_hidden_table(admin, bob):
     ],
 )
 def test_a_name_in_public_never_means_a_temporary_relation(admin, statement):
-    admin.run("CREATE TEMP TABLE t (id serial)")
     admin.run("CREATE TEMP SEQUENCE brief")
-    assert error_of(admin, statement.format("t"))[0] == "0A000"
-    assert error_of(admin, statement.format("brief")) == ("42P01", 'relation "public.brief" does not exist')
+    assert error_of(admin, statement.format("brief"))[0] == "42P01"
     assert rows(admin, "SELECT to_regclass('public.brief')") == [(None,)]
