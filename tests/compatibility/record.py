@@ -19,12 +19,6 @@ import exdbsql
 DATA = HERE / "data"
 FIRST_PORT = 9340
 """The stored cluster contains its addresses. These ports are outside the range that other tests use."""
-FILLER = [
-    "CREATE TABLE filler (t text)",
-    *["INSERT INTO filler VALUES (repeat('x', 1000000))", "DELETE FROM filler"] * 34,
-    "DROP TABLE filler",
-]
-"""Enough log to cause a checkpoint, so that each folder has rows both in a checkpoint and in the log."""
 
 
 def write_json(name, entries):
@@ -34,7 +28,7 @@ def write_json(name, entries):
 
 def record_standalone(folder):
     with exdbsql.connect(str(folder)) as connection:
-        sample.execute(connection, sample.SCHEMA.split(";")[:-1] + sample.FIRST + FILLER + sample.SECOND)
+        sample.execute(connection, sample.SCHEMA.split(";")[:-1] + sample.FIRST + sample.FILLER + sample.SECOND)
         write_json("rows.json", sample.contents(connection))
         (DATA / "rows.pickle").write_bytes(pickle.dumps(connection.execute("SELECT * FROM item").fetchall()))
 
@@ -46,7 +40,7 @@ def record_cluster(folder):
     try:
         cluster.start_all()
         with cluster.connect(0) as connection:
-            sample.execute(connection, [*sample.FIRST, "SCATTER spread TO 1", *FILLER, *sample.SECOND])
+            sample.execute(connection, [*sample.FIRST, "SCATTER spread TO 1", *sample.FILLER, *sample.SECOND])
     finally:
         cluster.stop()
     for log in folder.glob("*.log"):

@@ -38,6 +38,12 @@ SECOND = [
     "DELETE FROM spread WHERE id = 2",
     "INSERT INTO own VALUES (3)",
 ]
+FILLER = [
+    "CREATE TABLE filler (t text)",
+    *["INSERT INTO filler VALUES (repeat('x', 1000000))", "DELETE FROM filler"] * 34,
+    "DROP TABLE filler",
+]
+"""Enough log to cause a checkpoint, so that each folder has rows both in a checkpoint and in the log."""
 
 
 def execute(connection, statements):

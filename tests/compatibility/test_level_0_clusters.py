@@ -76,7 +76,9 @@ def test_the_first_release_is_refused_and_its_logs_replay_with_its_results(tmp_p
 
 
 def test_the_first_upgraded_member_activates_level_1(tmp_path):
-    with released.running(tmp_path, "CREATE TABLE t (a integer)", is_disk=True) as cluster:
+    with released.running(
+        tmp_path, "CREATE TABLE t (a integer)", is_disk=True, commit=released.LEVEL_1_COMMIT
+    ) as cluster:
         with cluster.connect_consistent(0) as connection:
             connection.execute("INSERT INTO t VALUES (1)")
         assert cluster.status(0)["cluster"]["feature_level"] == 0

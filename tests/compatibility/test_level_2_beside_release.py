@@ -221,7 +221,7 @@ def test_rolling_upgrade_to_level_2(tmp_path):
             for text in (*LEVEL_2, ADD_KEY):
                 upgraded.execute(text)
             assert upgraded.execute("SELECT nextval('counter')").fetchall() == [(33 + 32 * 100,)]
-        assert cluster.status(NEW)["cluster"]["feature_level"] == 2
+        assert cluster.status(NEW)["cluster"]["feature_level"] == 3
 
         assert cluster.terminate(OLD) == 0
         cluster.upgraded -= {OLD}

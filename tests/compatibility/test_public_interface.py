@@ -1,29 +1,43 @@
-"""Every name, parameter, flag and configuration key of the release is still accepted."""
+"""Every name, parameter, flag and configuration key of the releases is still accepted."""
 
 import json
 import pkgutil
 from pathlib import Path
 
 import public_interface
+import pytest
+import released
 
 import exdbsql
 from exdbsql.daemon.config import load_config
 
 DATA = Path(__file__).with_name("data")
-NAMES = json.loads((DATA / "names.json").read_text())
+DESCRIBE = """
+sys.path.append(sys.argv[1])
+import json, public_interface as interface
+print(json.dumps({"names": interface.names(), "errors": interface.errors(), "flags": interface.flags()}))
+"""
+
+
+@pytest.fixture(scope="module", params=["first", pytest.param("latest", marks=pytest.mark.slow)])
+def release(request):
+    if request.param == "latest":
+        return json.loads(released.run(DESCRIBE, DATA.parent, commit=released.LEVEL_2_COMMIT))
+    recorded = {part: json.loads((DATA / f"{part}.json").read_text()) for part in ("names", "errors")}
+    return recorded | {"flags": (DATA / "flags.txt").read_text().splitlines()}
 
 
 def positional(parameters):
     return [name for name, kind, _ in parameters if kind.startswith("POSITIONAL")]
 
 
-def test_released_names_are_exported():
-    exported = {name.removeprefix("exdbsql:").split(".")[0] for name in NAMES if name.startswith("exdbsql:")}
+def test_released_names_are_exported(release):
+    exported = {name.removeprefix("exdbsql:").split(".")[0] for name in release["names"] if name.startswith("exdbsql:")}
     assert "connect" in exported and exported <= set(exdbsql.__all__)
 
 
-def test_released_calls_keep_their_meaning():
-    for name, old in NAMES.items():
+def test_released_calls_keep_their_meaning(release):
+    for name, old in release["names"].items():
         new = public_interface.parameters(pkgutil.resolve_name(name))
         assert positional(new)[: len(positional(old))] == positional(old), name
         defaults = {parameter: default for parameter, _, default in new}
@@ -33,14 +47,14 @@ def test_released_calls_keep_their_meaning():
         assert required <= {parameter for parameter, _, _ in old}, name
 
 
-def test_errors_keep_their_codes_and_base_classes():
+def test_errors_keep_their_codes_and_base_classes(release):
     current = public_interface.errors()
-    for name, (code, bases) in json.loads((DATA / "errors.json").read_text()).items():
+    for name, (code, bases) in release["errors"].items():
         assert current[name][0] == code and set(bases) <= set(current[name][1]), name
 
 
-def test_released_flags_exist():
-    assert set((DATA / "flags.txt").read_text().splitlines()) <= set(public_interface.flags())
+def test_released_flags_exist(release):
+    assert set(release["flags"]) <= set(public_interface.flags())
 
 
 def test_released_configuration_keys_are_read():

@@ -58,7 +58,7 @@ def test_a_start_up_schema_keeps_its_digest():
 
 @pytest.mark.soak
 def test_a_mixed_cluster_agrees_on_the_definitions(tmp_path):
-    with released.running(tmp_path, SCHEMA, upgraded={2}) as cluster:
+    with released.running(tmp_path, SCHEMA, upgraded={2}, commit=released.LEVEL_1_COMMIT) as cluster:
         old, new = cluster.connect_consistent(0), cluster.connect_consistent(2)
         new.execute("CREATE INDEX by_k ON t USING gin ((doc -> 'k'))")
         new.execute("CREATE INDEX filled ON t (id, tags) WITH (fillfactor = 80)")

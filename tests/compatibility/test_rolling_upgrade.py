@@ -3,6 +3,7 @@
 import json
 from pathlib import Path
 
+import level_2_database as level_2
 import pytest
 import released
 import sample_database as sample
@@ -37,11 +38,12 @@ def cluster(tmp_path):
 
 
 @pytest.mark.slow
-def test_released_client_with_a_current_server(cluster):
+@pytest.mark.parametrize("commit", [released.COMMIT, released.LEVEL_2_COMMIT])
+def test_released_client_with_a_current_server(cluster, commit):
     cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk=False)
     cluster.upgraded = {0, 1, 2}
     cluster.start_all()
-    assert json.loads(released.run(CLIENT, HERE, cluster.address(1))) == [ROWS, 5000, "23505", 1]
+    assert json.loads(released.run(CLIENT, HERE, cluster.address(1), commit=commit)) == [ROWS, 5000, "23505", 1]
 
 
 @pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
@@ -50,7 +52,7 @@ def test_rolling_upgrade(cluster, is_disk):
     cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk)
     cluster.start_all()
     with cluster.connect(0) as connection:
-        sample.execute(connection, sample.FIRST + sample.SECOND)
+        sample.execute(connection, sample.FIRST + sample.SECOND + level_2.FIRST + level_2.SECOND)
     for step in range(3):
         cluster.upgrade(step)
         with cluster.connect(step) as connection:
@@ -68,3 +70,6 @@ def test_rolling_upgrade(cluster, is_disk):
             assert sample.contents(connection) == ROWS | node_local
             for step in range(3):
                 assert connection.execute(f"SELECT node FROM step{step} ORDER BY 1").fetchall() == [(0,), (1,), (2,)]
+            if node_local:
+                connection.execute("INSERT INTO draft VALUES (1, 'closed')")
+            level_2.check(connection)

@@ -16,7 +16,9 @@ def test_sequences_during_a_rolling_upgrade(tmp_path):
                 con.execute("SET row_locks = wait")
             return con.execute(INSERT).fetchone()[0]
 
-    with released.running(tmp_path, "CREATE TABLE c (id serial PRIMARY KEY);", upgraded=(1, 2)) as cluster:
+    with released.running(
+        tmp_path, "CREATE TABLE c (id serial PRIMARY KEY);", upgraded=(1, 2), commit=released.LEVEL_1_COMMIT
+    ) as cluster:
         cluster.pin_leader(0)
         assert [insert(node) for node in (1, 2, 1, 0)] == [1, 33, 2, 65]
         cluster.pin_leader(1)

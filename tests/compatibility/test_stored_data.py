@@ -5,6 +5,7 @@ import pickle
 import shutil
 from pathlib import Path
 
+import level_2_database as level_2
 import pytest
 import released
 import sample_database as sample
@@ -67,6 +68,32 @@ def test_backup_of_the_second_release(tmp_path):
     with exdbsql.connect(str(tmp_path / "new")) as connection:
         assert sample.contents(connection) == ROWS
         check_definitions(connection)
+
+
+WRITE = """
+import json
+with exdbsql.connect(sys.argv[1]) as connection:
+    connection.autocommit = True
+    for statement in json.loads(sys.argv[3]):
+        connection.execute(statement)
+    connection.backup(sys.argv[2])
+"""
+
+
+@pytest.mark.slow
+def test_folder_and_backup_of_the_third_release(tmp_path):
+    shutil.unpack_archive(DATA / "standalone.zip", tmp_path / "old")
+    statements = json.dumps(level_2.FIRST + sample.FILLER + level_2.SECOND)
+    released.run(WRITE, tmp_path / "old", tmp_path / "backup", statements, commit=released.LEVEL_2_COMMIT)
+    assert Popen([local_cluster.EXDBSQL, "restore", str(tmp_path / "backup"), str(tmp_path / "new")]).wait() == 0
+    for folder in ("old", "new"):
+        with exdbsql.connect(str(tmp_path / folder)) as connection:
+            assert sample.contents(connection) == ROWS
+            level_2.check(connection)
+            check_definitions(connection)
+            sample.execute(connection, ["ALTER TABLE stay ADD extra integer", "UPDATE stay SET extra = 1"])
+        with exdbsql.connect(str(tmp_path / folder)) as connection:
+            level_2.check(connection)
 
 
 def test_pickled_rows():

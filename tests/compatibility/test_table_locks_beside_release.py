@@ -1,4 +1,4 @@
-"""Waiting locks work in a cluster with nodes of feature level 1, whichever kind of node leads."""
+"""Waiting locks work in a cluster with nodes of the latest release, whichever kind of node leads."""
 
 from concurrent.futures import ThreadPoolExecutor
 from itertools import permutations
@@ -24,7 +24,7 @@ def cluster(request, tmp_path_factory):
     """`roles` has the ids of the leader, a released follower and a current follower."""
     upgraded = (1, 2) if request.param == "current leader" else (2,)
     folder = tmp_path_factory.mktemp("mixed")
-    with released.running(folder, SCHEMA, upgraded=upgraded, commit=released.LEVEL_1_COMMIT) as made:
+    with released.running(folder, SCHEMA, upgraded=upgraded) as made:
         made.roles = {"leader": 1, "old": 0, "new": 2}
         made.pin_leader(1)
         yield made
@@ -80,21 +80,14 @@ def test_an_update_waits_for_an_update(sessions):
     assert after_commit(holder, waiter, INCREMENT) == [(2,)]
 
 
-def test_a_new_reference_excludes_a_deletion(cluster, roles, sessions):
-    """Level 1 does not lock referenced rows. If it leads or inserts, the deletion commits and the insert fails."""
+def test_a_new_reference_excludes_a_deletion(sessions):
     holder, waiter = sessions
     holder.execute("INSERT INTO child VALUES (1, 1)")
     waiter.execute("INSERT INTO child VALUES (2, 2)")
     delete = "DELETE FROM parent WHERE id = 1 RETURNING id"
-    locks_parent = {cluster.roles["leader"], cluster.roles[roles[0]]} <= cluster.upgraded
-    if locks_parent:
-        with pytest.raises(exdbsql.IntegrityError, match="foreign key"):
-            after_commit(holder, waiter, delete)
-    else:
-        assert waiter.execute(delete).fetchall() == [(1,)]
-        with pytest.raises(exdbsql.IntegrityError, match="foreign key"):
-            holder.commit()
-    kept = [(1,), (2,)] if locks_parent else [(2,)]
+    with pytest.raises(exdbsql.IntegrityError, match="foreign key"):
+        after_commit(holder, waiter, delete)
+    kept = [(1,), (2,)]
     assert waiter.execute("SELECT id FROM parent ORDER BY id").fetchall() == kept
     assert waiter.execute("SELECT parent FROM child ORDER BY id").fetchall() == kept
 

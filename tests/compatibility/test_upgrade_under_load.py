@@ -12,7 +12,6 @@ import pytest
 import released
 
 import exdbsql
-from exdbsql.cluster.features import VERSION
 from waiting import eventually
 
 NODES = range(3)
@@ -36,10 +35,6 @@ def with_native_driver(cluster, node):
 def value(connection, sql):
     row = connection.execute(sql).fetchone()
     return row and row[0]
-
-
-def is_upgraded(connection):
-    return value(connection, "SELECT exdb_status() ->> 'version'") == VERSION
 
 
 class Client:
@@ -66,11 +61,9 @@ class Client:
                 node += 1
 
     def open(self, node):
-        """On an upgraded node, PostgreSQL's clients need no setting to read the commits of other nodes."""
+        """PostgreSQL's clients need no setting to read the commits of other nodes."""
         connection = self.connections[node] = self.connect(self.cluster, node)
-        if not is_upgraded(connection):
-            connection.execute("SET read_consistency = linearizable")
-        elif self.connect is with_native_driver:
+        if self.connect is with_native_driver:
             connection.execute("SET read_consistency = current")
         return connection
 
@@ -144,9 +137,6 @@ def migrate(cluster, step):
     with closing(Client(cluster, with_psycopg)) as client:
         for node, sql in enumerate(statements, step):
             client.run(node, lambda connection, sql=sql: connection.execute(sql))
-            if (node + 1) % 3 not in cluster.upgraded:  # the release plans before it catches up
-                client.run(node, lambda connection: connection.execute("SET synchronous_commit = all"))
-                client.run(node, lambda connection: connection.execute("UPDATE tally SET events = 0 WHERE client = ''"))
 
 
 def leads(cluster, node):
@@ -172,7 +162,6 @@ def check_nodes(cluster, keys, old_rows, steps):
 
 
 def check_ordered_keys(cluster):
-    """Also for the sequences of which the release had given blocks to the nodes."""
     with closing(Client(cluster, with_psycopg)) as client:
         for table in ("event", "step0", "step4"):
             # The native driver still takes blocks, which can lie ahead of the ordered values.
@@ -198,7 +187,7 @@ def check_ordered_keys(cluster):
 )
 @pytest.mark.timeout(900)
 def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_rows, visits):
-    with released.running(tmp_path, SCHEMA, is_disk=is_disk, commit=released.LEVEL_1_COMMIT) as cluster:
+    with released.running(tmp_path, SCHEMA, is_disk=is_disk) as cluster:
         cluster.is_settled = False
         with cluster.connect_consistent(0) as connection:
             connection.execute("INSERT INTO tally VALUES ('', 0)")
@@ -220,7 +209,7 @@ def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_ro
             migrate(cluster, 4)
             wait_for_commits()
         check_nodes(cluster, keys, old_rows, 5)
-        assert cluster.status(0)["cluster"]["feature_level"] == 2
+        assert cluster.status(0)["cluster"]["feature_level"] == 3
         check_ordered_keys(cluster)
         if is_disk:  # the logs now have entries of both versions
             for node in NODES:

@@ -55,7 +55,10 @@ def test_orphans_reach_every_node_and_a_backup(tmp_path, is_disk):
 
 @pytest.mark.slow
 def test_waivers_wait_for_the_last_upgrade(tmp_path):
-    with released.running(tmp_path, SCHEMA.format(""), upgraded={1, 2}) as cluster, cluster.connect(2) as con:
+    with (
+        released.running(tmp_path, SCHEMA.format(""), upgraded={1, 2}, commit=released.LEVEL_1_COMMIT) as cluster,
+        cluster.connect(2) as con,
+    ):
         assert sqlstate(con, "ALTER TABLE child DISABLE TRIGGER ALL") == "0A000"
         assert sqlstate(con, "ALTER ROLE exdb SET session_replication_role = replica") == "0A000"
         con.execute("SET session_replication_role = replica")

@@ -15,6 +15,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql import api
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.database.database import Database
@@ -70,7 +71,7 @@ class ModelLog:
 class ModelNode:
     """A database, and what its `Replication` needs of a cluster node."""
 
-    feature_level = 2
+    feature_level = SUPPORTED_LEVEL
 
     def __init__(self, log: ModelLog, node_id: int) -> None:
         self.log = log
@@ -80,6 +81,7 @@ class ModelNode:
         engine = Engine(Dictionary(), debug=True)
         self.replication = Replication(engine, node_id)
         self.replication.attach_node(self)
+        self.replication.log.use_level(self.feature_level)
         self.database = Database(f"node{node_id}", engine, self.replication)
 
     def catch_up(self) -> object:

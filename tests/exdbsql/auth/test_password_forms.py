@@ -134,7 +134,9 @@ def test_a_cluster_of_level_1_stores_one_form(database, admin, serve, monkeypatc
 @pytest.mark.soak
 def test_a_password_with_two_forms_during_an_upgrade(tmp_path):
     statement = f"ALTER ROLE ann PASSWORD '{TWO_FORMS[0]}'"
-    with released.running(tmp_path, "CREATE TABLE t (a integer)", upgraded={1, 2}) as cluster:
+    with released.running(
+        tmp_path, "CREATE TABLE t (a integer)", upgraded={1, 2}, commit=released.LEVEL_1_COMMIT
+    ) as cluster:
         nodes = [SimpleNamespace(address=cluster.address(node)) for node in range(3)]
         with closing(cluster.connect_consistent(2)) as connection:
             connection.execute("CREATE USER ann")

@@ -89,7 +89,7 @@ def test_a_cluster_with_a_released_member(tmp_path):
         for node in range(3):
             cluster.wait_ready(node)
         eventually(lambda: members(0, "lag_entries") == members(1, "lag_entries") == [0, 0, 0])
-        assert members(0, "version") == members(1, "version") == [VERSION, VERSION, VERSION.replace("level2", "level1")]
+        assert members(0, "version") == members(1, "version") == [VERSION, VERSION, VERSION.replace("level3", "level2")]
 
         cluster.pause(2)
         eventually(lambda: any(members(1, "is_leader")[:2]))
