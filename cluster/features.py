@@ -42,6 +42,9 @@ STORED_INDEX_KEYS: Final = 3
 LOCK_EPOCHS: Final = 3
 """Commits that name the epoch of their locks, and the entries that end epochs."""
 
+OUTCOME_HASHES: Final = 3
+"""The hash of outcomes in messages, snapshots and the saved log."""
+
 SUPPORTED_LEVEL: Final = 3
 """The highest level of this version. A level includes all lower ones."""
 

@@ -352,6 +352,7 @@ def join_cluster(
         debug=engine.is_debug,
         disk=storage,
         synchronised=synchronised,
+        diverged=replication.diverged,
         first_command=None if seed is None else lambda: seed.pending_command(engine, node.feature_level),
         restored=None if staged is None else staged.replicated_state(params),
         peer_service=replication.sql_addresses,

@@ -262,6 +262,16 @@ class LeaderCheckReply(NamedTuple):
     round: int
 
 
+class Outcomes(NamedTuple):
+    """The sender's hash of outcomes at its applied index, and at the last index at which a quorum had it too (R2)."""
+
+    cluster: int
+    applied: int
+    applied_hash: int
+    confirmed: int
+    confirmed_hash: int
+
+
 Message = (
     Hello
     | Ask
@@ -291,6 +301,7 @@ Message = (
     | ReadReply
     | LeaderCheck
     | LeaderCheckReply
+    | Outcomes
 )
 
 MESSAGE_KINDS: tuple[type[Message], ...] = (
@@ -323,6 +334,7 @@ MESSAGE_KINDS: tuple[type[Message], ...] = (
     LeaderCheck,
     LeaderCheckReply,
     GuardedAppend,
+    Outcomes,
 )
 """The place in this list is the kind's number on the wire; new kinds go to the end."""
 

@@ -2,8 +2,8 @@
 
 1. Term, vote, entries and snapshots are saved in the same `Ready` that sends the replies depending on them.
 2. A recovering node saves nothing, so a crash restarts its recovery (R6). It saves everything when recovery ends.
-3. The commit index is included in each save, and saved alone shortly after the last one. A restarted node can then show
-   its rows without other nodes. Safety does not depend on this.
+3. The commit index and the hash of outcomes are included in each save, and saved alone shortly after the last one. A
+   restarted node can then show its rows without other nodes. Safety does not depend on this.
 4. Saved state includes the cluster id, so a node that loses only its membership file can continue.
 """
 
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.phases import ENDED
-from exdbsql.cluster.core.ready import Save
+from exdbsql.cluster.core.ready import OutcomeMark, Save
 
 if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
@@ -27,6 +27,7 @@ class Persistence:
         self._committed = 0
         """What the disk knows to be committed."""
         self._saved_ms = 0
+        self._outcomes: OutcomeMark | None = None
 
     def load(self) -> bool:
         """Load the saved state, and return whether the node can continue from it."""
@@ -54,32 +55,32 @@ class Persistence:
             c.append(entry)
         c.stable = c.log.last_index
         c.unsaved_from = None
-        self._committed = saved.committed
+        self._committed, self._outcomes = saved.committed, saved.outcomes
         return True
 
-    def take(self, *, last: bool = False) -> Save | None:
+    def take(self, outcomes: OutcomeMark | None = None, *, last: bool = False) -> Save | None:
         """Return a durable node's unsaved state. `last` marks the final save before shutdown."""
         c = self.core
         if not c.config.durable or not c.holds_what_it_promised:
             return None
         if not (c.hard_changed or c.unsaved_from is not None or c.unsaved_snapshot is not None):
             waits = c.phase not in ENDED and not last and c.now < self._saved_ms + c.config.retry_ms
-            if c.commit <= self._committed or waits:
+            if waits or (c.commit <= self._committed and outcomes in (None, self._outcomes)):
                 return None
-        save = self._since(c.log.last_index + 1 if c.unsaved_from is None else c.unsaved_from)
+        save = self._since(c.log.last_index + 1 if c.unsaved_from is None else c.unsaved_from, outcomes)
         c.hard_changed, c.unsaved_from, c.unsaved_snapshot = False, None, None
-        self._committed, self._saved_ms = c.commit, c.now
+        self._committed, self._saved_ms, self._outcomes = c.commit, c.now, outcomes
         return save
 
     def since_applied(self) -> Save:
         """The state to save in addition to a snapshot at the applied index."""
         return self._since(self.core.applied + 1)._replace(snapshot=None)
 
-    def _since(self, first: int) -> Save:
+    def _since(self, first: int, outcomes: OutcomeMark | None = None) -> Save:
         c = self.core
         assert first > c.log.base_index, f"entry {first} was never saved, and is compacted away"
         hard = c.term, c.voted_for, c.voted_incarnation
-        return Save(*hard, first, c.log.entries_from(first), c.unsaved_snapshot, c.commit, c.cluster)
+        return Save(*hard, first, c.log.entries_from(first), c.unsaved_snapshot, c.commit, c.cluster, outcomes)
 
     def saved(self, save: Save) -> None:
         """Record a synced save, ignoring entries that were replaced in the meantime."""

@@ -13,7 +13,7 @@ RECOVERING: Final = "recovering"
 NORMAL: Final = "normal"
 LEFT: Final = "left"
 HALTED: Final = "halted"
-"""Met a history that contradicts its committed one (R5)."""
+"""Met a history that contradicts its committed one (R5), or reached other outcomes (R2)."""
 STOPPED: Final = "stopped"
 
 ENDED: Final = frozenset({LEFT, HALTED, STOPPED})

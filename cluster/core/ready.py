@@ -13,6 +13,9 @@ from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.lineage import Lineage
 from exdbsql.cluster.core.messages import Message, Watermark
 
+OutcomeMark = tuple[int, int]
+"""An applied index and the hash of the outcomes up to it (cluster/replica/outcomes.py)."""
+
 
 class Marker(NamedTuple):
     """What every member keeps in its state folder (R8), durable or not."""
@@ -67,6 +70,8 @@ class Save(NamedTuple):
     be synced."""
     cluster: int = 0
     """The id of the cluster that the log belongs to."""
+    outcomes: OutcomeMark | None = None
+    """What a replay must reach. None keeps the mark of an earlier save."""
 
 
 class Checkpoint(NamedTuple):
@@ -94,6 +99,7 @@ class Saved(NamedTuple):
     """What the last save said of it: the replica applies the log up to there while it is made, with or without the others."""
     cluster: int = 0
     """The same for the cluster's id; 0: the marker says it."""
+    outcomes: OutcomeMark | None = None
 
 
 class PhaseChanged(NamedTuple):
@@ -155,6 +161,13 @@ class Diverged(NamedTuple):
     text: str
 
 
+class OutcomesDiffer(NamedTuple):
+    """R2: entries have had other outcomes elsewhere or before. The node must not serve, and it may have halted."""
+
+    reason: str
+    remedy: str
+
+
 class Stopped(NamedTuple):
     """All active nodes have asked to stop, and everyone here has heard of it: the host may close everything."""
 
@@ -173,6 +186,7 @@ Event = (
     | VerdictReached
     | Refused
     | Diverged
+    | OutcomesDiffer
     | Stopped
     | Left
 )

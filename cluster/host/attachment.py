@@ -119,6 +119,8 @@ class Attachment:
         # to go on from then, and whoever wants the rows here saved has to be asked again.
         goes_on = not former.departure.seen_off and former.replica.can_come_back and self._machine.holds_its_log
         founds = takes_another or (False if self._left_cluster else None)  # a new one would be refused once it is there
+        if former.status.divergence is not None:
+            founds = False  # an empty cluster is no repair
         runtime = self._runtimes.begin(listener.note_change, former if goes_on else None, founds=founds)
         if goes_on:
             if (runtime.addr, runtime.rank) != (former.addr, former.rank):

@@ -116,7 +116,7 @@ class Departure:
         runtime.locks.return_values()
         runtime.replica.leave()
         runtime.ready_loop.schedule_run()
-        runtime.ready_loop.call_later(timeout_s, self._left)
+        runtime.ready_loop.call_later(timeout_s, self.step_out)
 
     def taken_off(self) -> None:
         """This node is off the member list."""
@@ -125,9 +125,10 @@ class Departure:
             self._runtime.proposals.ended_by = proposals.TAKEN_OFF
             what_next = "it joins anew" if self.was_unasked else "ALTER CLUSTER ATTACH brings it back"
             log.warning("node %d leaves: %s; %s", self._runtime.node_id, proposals.TAKEN_OFF, what_next)
-        self._left()
+        self.step_out()
 
-    def _left(self) -> None:
+    def step_out(self) -> None:
+        """End the runtime. The node keeps its rows, and can attach again."""
         if not self._runtime.ready_loop.ended:
             self.detached = True
             self._runtime.finish()

@@ -19,11 +19,13 @@ class HostedMachine(CountedMachine):
         strand: that of the node.
         is_brief: tells whether a command takes time only in proportion to its size.
         is_locked: tells whether another thread holds the lock that a command needs.
+        diverged: called when the state must no longer be served.
     """
 
     strand = Strand()
     is_brief: Callable[[bytes], bool] = staticmethod(lambda command: True)
     is_locked: Callable[[], bool] = staticmethod(lambda: False)
+    diverged: Callable[[], None] = staticmethod(lambda: None)
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
         """Apply one committed command."""

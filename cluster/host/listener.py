@@ -20,6 +20,7 @@ from typing import Final, cast
 from exdbsql.cluster.host.proposals import DETACH
 from exdbsql.cluster.host.ready_loop import carry_out
 from exdbsql.cluster.host.runtime import Runtime
+from exdbsql.cluster.replica.reports import divergence_error
 from exdbsql.cluster.threads import callbacks, fibers
 from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.threads.request_queue import (
@@ -53,6 +54,7 @@ STATES = (
     "held up",
     "stopping",
     "detached",
+    "diverged",
     "stopped",
 )
 """In the order of a node's incarnation; `waiting` is for other nodes, `recovering` from a restart, `catching up` with the log,
@@ -221,6 +223,8 @@ class Listener:
     def _state(self) -> str:
         if self.is_over:
             return "stopped"
+        if self.runtime.status.divergence is not None:
+            return "diverged"
         if self.is_detached:
             return "detached"
         if self._thread is None:
@@ -311,7 +315,7 @@ class Listener:
 
         `runs_again`: of a transaction that met the node on its way out or in.
         """
-        return ClusterError(
+        return divergence_error(self.runtime.status) or ClusterError(
             f"node {self._node_id} is detached from its cluster",
             hint="Run the transaction again in a moment."
             if runs_again

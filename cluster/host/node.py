@@ -39,7 +39,14 @@ from exdbsql.cluster.information import ClusterInfo, ClusterState, MemberInfo, N
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, ModeMask, wrong
 from exdbsql.cluster.replica.disk import LogDisk
 from exdbsql.cluster.replica.membership_file import MembershipFile
-from exdbsql.cluster.replica.reports import members_of, no_quorum_error, read_transaction_id, report_of, state_of
+from exdbsql.cluster.replica.reports import (
+    divergence_error,
+    members_of,
+    no_quorum_error,
+    read_transaction_id,
+    report_of,
+    state_of,
+)
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.state_machine import ExchangeStore, SequenceStore, StateMachine
 from exdbsql.cluster.threads.fibers import Fibers
@@ -76,6 +83,7 @@ class ClusterNode:
             it was when the log began, before this returns. All nodes of a cluster have one, or none.
         synchronised: called in the listener's thread whenever the node looks at its status and is a synchronised member
             of a quorum, the first time before `wait_ready` returns. An Error that it raises ends the node.
+        diverged: called when the replicated state must not be served until the next call of `synchronised`.
         first_command: gives a command that must be applied before the node is ready, or None once it has been. Several
             nodes may propose theirs, so the state machine must reject all but the first.
         restored: the state from a backup with which an in-memory node starts.
@@ -107,6 +115,7 @@ class ClusterNode:
         debug: bool = False,
         disk: LogDisk | None = None,
         synchronised: Callable[[], object] = lambda: None,
+        diverged: Callable[[], None] = lambda: None,
         first_command: Callable[[], bytes | None] | None = None,
         restored: Saved | None = None,
         peer_service: PeerService | None = None,
@@ -115,6 +124,7 @@ class ClusterNode:
         params = usable(params)
         self.node_id = params.nodeId
         self._machine = HostedMachine(params.nodeId, state_machine, synchronised, first_command, sequences)
+        self._machine.diverged = diverged
         self._runtimes = RuntimeFactory(
             params,
             self._machine,
@@ -384,10 +394,14 @@ class ClusterNode:
         """
         self.refuse_in_callback("wait_ready()")
         listener = self._listener
-        listener.wait_until(lambda: listener.is_detached or self._runtime.status.ready, timeout)
+        listener.wait_until(
+            lambda: listener.is_detached or (status := self.status()).ready or status.divergence is not None, timeout
+        )
         if self._runtime.failure is not None:
             raise self._runtime.failure
         listener.refuse_when_over()
+        if (diverged := divergence_error(self.status())) is not None:
+            raise diverged
         if listener.is_detached:
             raise listener.detached_error(runs_again=True)  # whoever waits knows of an attach that is about to begin
         status = self._runtime.status
@@ -601,6 +615,8 @@ class ClusterNode:
 
     def _why_no_part(self) -> str:
         """Why this node has no part in a quorum, whatever the sum is; "" where it has."""
+        if (diverged := divergence_error(self.status())) is not None:
+            return diverged.message
         if self.is_detached and self._runtime.proposals.ended_by == TAKEN_OFF:
             return f"this node takes no more commits: {TAKEN_OFF}; ALTER CLUSTER ATTACH brings it back"
         if self._listener.is_over:

@@ -17,6 +17,7 @@ from zlib import crc32
 from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.message_codec import from_wire
+from exdbsql.cluster.core.phases import HALTED
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.features import CURRENT_READS, MemberLevels
 from exdbsql.cluster.host.admission import Admission
@@ -163,6 +164,8 @@ class Runtime:
             self.replica = resumed.replica
             self.replica.come_back()
         self.status: ReplicaStatus = self.replica.status()
+        if self.status.divergence is not None:
+            machine.diverged()
         self.silences: dict[int, float] = {}
         self._why_no_leader = ""
         self.proposals = Proposals(self.replica)
@@ -427,9 +430,11 @@ class Runtime:
             self.was_ready = True
         self.silences = {} if self._transport is None else self._transport.silences()
         self._why_no_leader = why_no_leader(status, self.silences)
-        if self._why_no_leader and status.waiting_for:
+        if self._why_no_leader and status.waiting_for and status.divergence is None:
             status = replace(status, waiting_for=f"{status.waiting_for}; {self._why_no_leader}")
         self.status = status
+        if status.divergence is not None:
+            self._machine.diverged()
         self._on_change()
 
     def _compare_rank(self, status: ReplicaStatus) -> None:
@@ -479,6 +484,10 @@ class Runtime:
                 self.finish(
                     ClusterError(text, hint="This node keeps its data. Its log has diverged from the cluster's log.")
                 )
+            case core_ready.OutcomesDiffer(reason, remedy):
+                log.error("node %d has diverged and stops serving: %s. %s", self.node_id, reason, remedy)
+                if self.status.phase == HALTED:
+                    self.departure.step_out()
             case core_ready.Stopped():
                 self.finish()
             case core_ready.Left():

@@ -74,7 +74,9 @@ def replay(state: SnapshotData | None, saves: Iterable[Save]) -> Saved | None:
         OperationalError: something is missing between them.
     """
     base, entries, last = 0 if state is None else state.log_index, list[Entry](), None
+    outcomes = None
     for last in saves:
+        outcomes = last.outcomes or outcomes
         if last.snapshot is not None and last.snapshot.log_index > base:
             state = last.snapshot
             del entries[: state.log_index - base]
@@ -91,7 +93,7 @@ def replay(state: SnapshotData | None, saves: Iterable[Save]) -> Saved | None:
         entries[place:] = last.entries[known:]
     if last is None:
         return None
-    return Saved(*last[:3], state, tuple(entries), last.committed, last.cluster)
+    return Saved(*last[:3], state, tuple(entries), last.committed, last.cluster, outcomes)
 
 
 class DiskWriter:

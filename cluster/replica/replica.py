@@ -31,11 +31,12 @@ from exdbsql.cluster.core.entries import (
     Propose,
 )
 from exdbsql.cluster.core.invariants import check as check_invariants
-from exdbsql.cluster.core.messages import Join, Leave, Message
+from exdbsql.cluster.core.messages import Join, Leave, Message, Outcomes
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER, LEADER, NORMAL, STOPPED
 from exdbsql.cluster.core.raft import Core
-from exdbsql.cluster.core.ready import Checkpoint, Ready, Save, Stopped, VerdictReached
+from exdbsql.cluster.core.ready import Checkpoint, OutcomeMark, Ready, Save, Stopped, VerdictReached
 from exdbsql.cluster.core.settings import ReplicaConfig
+from exdbsql.cluster.features import OUTCOME_HASHES
 from exdbsql.cluster.replica.agreements import (
     BARRIER,
     CHECKED,
@@ -51,6 +52,7 @@ from exdbsql.cluster.replica.agreements import (
 from exdbsql.cluster.replica.deduplication import Deduplicator
 from exdbsql.cluster.replica.fencing import OwnIncarnation
 from exdbsql.cluster.replica.outbox import Outbox, batches
+from exdbsql.cluster.replica.outcomes import OutcomeCheck
 from exdbsql.cluster.replica.status import QuorumCount, ReplicaStatus, count_of, status_of
 from exdbsql.cluster.state_machine import NOT_APPENDED, Origin, StateMachine, transaction_id
 from exdbsql.schema import sqlstate
@@ -74,6 +76,7 @@ class Replica:
         self._duplicates = Deduplicator()
         self._agreements = Agreements()
         self._outbox = Outbox()
+        self._check = OutcomeCheck()
         self._retry_ms = 4 * config.election_ms
         self._outcomes: list[tuple[int, object]] = []
         self._applied_term = 0
@@ -92,8 +95,14 @@ class Replica:
         self._own = OwnIncarnation(self.core)
         if config.saved is not None:
             self.config = self.core.config = replace(config, saved=None)  # it may be large
-            self.core.commit_to(min(config.saved.committed, self.core.log.last_index))
-            self._apply_committed()
+            if (mark := config.saved.outcomes) is not None:
+                self._replay_to(mark[0])
+                self._check.check_replay(self.core, mark)
+            self._replay_to(config.saved.committed)
+
+    def _replay_to(self, index: int) -> None:
+        self.core.commit_to(min(index, self.core.log.last_index))
+        self._apply_committed()
 
     # ---- what happens ----
 
@@ -104,6 +113,8 @@ class Replica:
         """
         self._dirty = True
         self.core.tick(now_ms)
+        if self._has_hash():
+            self._check.tick(self.core)
 
     def step(self, sender: int, message: Message) -> None:
         """A message from a peer whose id the transport has verified.
@@ -117,11 +128,14 @@ class Replica:
             return
         if isinstance(message, Append) and message.entries:
             check_entries(message.entries)
+        elif isinstance(message, Outcomes):
+            self._check.receive(self.core, sender, message)
         self.core.step(sender, message)
 
     def peer_connected(self, node_id: int, incarnation: int = 0) -> None:
         """Messages to and from this node go through now (handshake done, both directions)."""
         self._dirty = True
+        self._check.forget(node_id)
         self.core.connected(node_id, incarnation)
 
     def peer_disconnected(self, node_id: int) -> None:
@@ -162,7 +176,7 @@ class Replica:
         if self._passed:
             core.events += self._passed
             self._passed = []
-        save = core.persistence.take() if self.config.durable else None
+        save = core.persistence.take(self._outcome_mark()) if self.config.durable else None
         ready = Ready(core.marker, save, core.remove_marker, core.out, self._outcomes, core.events)
         if core.remove_marker:
             core.holds_what_it_promised = False  # the disk is erased, and stays so
@@ -190,7 +204,14 @@ class Replica:
 
     def last_save(self) -> Save | None:
         """The unsaved state of a durable node at shutdown."""
-        return self.core.persistence.take(last=True)
+        return self.core.persistence.take(self._outcome_mark(), last=True)
+
+    def _has_hash(self) -> bool:
+        """Whether the hash of outcomes covers the applied log. A leaving node skips commands."""
+        return self._agreements.feature_level >= OUTCOME_HASHES and not self._missed
+
+    def _outcome_mark(self) -> OutcomeMark | None:
+        return self._check.mark(self.core) if self._has_hash() else None
 
     def checkpoint(self) -> Checkpoint | None:
         """A checkpoint of the current state, or None if the node cannot provide one now."""
@@ -397,7 +418,7 @@ class Replica:
 
     def status(self) -> ReplicaStatus:
         """The replica's current status."""
-        return status_of(self.core, self._applied_term == self.core.term, self._own.may_propose)
+        return status_of(self.core, self._applied_term == self.core.term, self._own.may_propose, self._check.finding)
 
     @property
     def feature_level(self) -> int:
@@ -520,6 +541,8 @@ class Replica:
             self._machine.use_level(self._machine_level)
         origin = _of_fields(Origin, (entry.node_id, entry.incarnation, entry.number))
         result = self._machine.apply(index, origin, entry.data)
+        if result is not None and self._has_hash():
+            self._check.hash.add(index, result)
         self._duplicates.record(entry, result is None or not isinstance(result, Exception))
         if entry.node_id == self.core.id:
             self._settle(entry.node_id, entry.incarnation, entry.number, result)
@@ -616,14 +639,16 @@ class Replica:
 
     def pieces(self) -> Iterator[bytes]:
         """The replicated state at the applied index: what this module remembers, then the state machine's own pieces."""
-        head = msgpack.packb([self._duplicates.to_wire(), self._agreements.to_wire(), self._applied_term])
+        outcomes = [self._check.hash.value] if self.feature_level >= OUTCOME_HASHES else []
+        head = msgpack.packb([self._duplicates.to_wire(), self._agreements.to_wire(), self._applied_term, *outcomes])
         return _chain(head, self._machine.snapshot())
 
     def install(self, pieces: Sequence[bytes], log_index: int) -> None:
         """Take another node's state; atomic."""
         rest = iter(pieces)
         try:
-            duplicates, agreements, term = msgpack.unpackb(next(rest), strict_map_key=False)
+            duplicates, agreements, term, *outcomes = msgpack.unpackb(next(rest), strict_map_key=False)
+            outcome_hash = int(outcomes[0]) if outcomes else 0
             made = Deduplicator.from_wire(duplicates), Agreements.from_wire(agreements)
         except Exception as error:  # noqa: BLE001  whatever reading nonsense may raise
             raise ProtocolError(f"the head of a snapshot cannot be read: {error!r:.100}") from None
@@ -635,6 +660,7 @@ class Replica:
         verdicts = self._agreements.verdicts.items()
         self._passed += [VerdictReached(operation, commit) for operation, commit in verdicts if operation not in known]
         self._applied_term = term
+        self._check.restore(log_index, outcome_hash)
         self._fenced = True
         if self._is_stopped():
             self._stop_index = log_index

@@ -153,6 +153,14 @@ def no_quorum_error(report: QuorumReport) -> NoQuorumError:
     return NoQuorumError(report.reason, detail=f"missing: {missing}" if missing else None)
 
 
+def divergence_error(status: ReplicaStatus) -> NoQuorumError | None:
+    """The error of a node that has diverged, or None. Its class makes clients try another node."""
+    found = status.divergence
+    if found is None:
+        return None
+    return NoQuorumError(f"node {status.node_id} has diverged: {found.reason}", hint=found.remedy)
+
+
 def read_transaction_id(text: str) -> Origin:
     """The proposal that a transaction id names.
 

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.phases import ASKING, ENDED, FOUNDED, IN_CLUSTER, NORMAL, WAITING
 from exdbsql.cluster.core.raft import Core
+from exdbsql.cluster.core.ready import OutcomesDiffer
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +25,7 @@ class ReplicaStatus:
         asks_application: its callback says whether there is a quorum, and not the ranks.
         ready: a member, synchronised, with a leader and a quorum: what wait_ready() waits for.
         waiting_for: while it is not ready: what it waits for, in words, with the nodes named; else "".
+        divergence: why the node must not serve its replicated tables, or None.
     """
 
     node_id: int
@@ -47,6 +49,7 @@ class ReplicaStatus:
     asks_application: bool
     ready: bool
     waiting_for: str
+    divergence: OutcomesDiffer | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,16 +71,19 @@ class QuorumCount:
     text: str
 
 
-def status_of(core: Core, caught_up: bool, may_propose: bool) -> ReplicaStatus:
+def status_of(core: Core, caught_up: bool, may_propose: bool, divergence: OutcomesDiffer | None) -> ReplicaStatus:
     """The core's current status.
 
     Args:
         core: of the replica.
         caught_up: an entry of the term that is going on has been applied here.
         may_propose: the log that is applied here says that this incarnation of the node has begun.
+        divergence: the finding of the comparison of outcomes.
     """
     count = count_of(core)
     waiting_for = _waiting_for(core, caught_up, may_propose, count)
+    if divergence is not None:
+        waiting_for = f"an operator, because {divergence.reason}. {divergence.remedy.removesuffix('.')}"
     return ReplicaStatus(
         node_id=core.id,
         incarnation=core.incarnation,
@@ -100,6 +106,7 @@ def status_of(core: Core, caught_up: bool, may_propose: bool) -> ReplicaStatus:
         asks_application=core.rule.callback is not None,
         ready=not waiting_for,
         waiting_for=waiting_for,
+        divergence=divergence,
     )
 
 

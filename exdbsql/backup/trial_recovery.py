@@ -8,7 +8,9 @@ from exdbsql.engine.durability.storage import recover
 from exdbsql.engine.log.wal import LogReader
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 
 def recover_standalone(reader: LogReader) -> Engine:
@@ -24,6 +26,10 @@ def recover_node(reader: LogReader, node_id: int) -> NodeStorage:
     replication = Replication(storage.engine, node_id, storage=storage)
     members = (Member(node_id, "", 1),)
     config = ReplicaConfig(node_id, "", 1, incarnation=1, seed=0, members=members, saved=storage.read(), durable=True)
-    Replica(config, replication.log)  # applies the committed entries
+    replica = Replica(config, replication.log)  # applies the committed entries
+    if (found := replica.status().divergence) is not None:
+        raise OperationalError(
+            f"node {node_id} has diverged: {found.reason}", sqlstate=DATA_CORRUPTED, hint=found.remedy
+        )
     storage.play_before(1 << 63)
     return storage

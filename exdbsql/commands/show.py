@@ -320,7 +320,7 @@ def _have_forgotten(report: QuorumReport, state: str) -> bool:
 
 
 def _may_write(calls: NodeCalls, state: str, *, has_quorum: bool) -> str:
-    if state in ("detached", "stopped") and calls.replication.is_detached:  # else the others have taken it off the list
+    if state in ("detached", "diverged", "stopped") and calls.replication.is_detached:  # by its own wish
         return "on this node alone"
     return "yes" if has_quorum and state == "ready" else "no"
 

@@ -88,6 +88,8 @@ class Database:
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(end_sessions, self._sessions)
         engine.on_discarded = Reclaimer(engine, self._release_stale_plans).note
+        if replication is not None:
+            replication.forget_plans = self.statements.forget_plans
         engine.before_ddl = self._admit_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False

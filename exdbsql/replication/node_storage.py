@@ -4,7 +4,7 @@ The cluster saves log entries (:mod:`exdbsql.cluster.replica.disk`), and the eng
 DISTRIBUTED tables (:mod:`exdbsql.engine.log.redo`). They share one write-ahead log, because a local change depends on
 the DDL in earlier entries. In addition to the engine's records, it contains::
 
-    ["save", term, vote, its incarnation, first index, entries, committed, cluster]
+    ["save", term, vote, its incarnation, first index, entries, committed, cluster, from level 3: outcomes]
     ["prepared", position, token, changes, DDL]   node-local writes and DDL of a pending commit
     ["dropped", position, token]                  that commit was aborted
     ["joined", position]                          earlier detached changes are resolved
@@ -649,13 +649,14 @@ def _tell_of_others(folder: Path) -> None:
 
 def _save_record(save: Save) -> bytes:
     hard = (save.term, save.voted_for, save.voted_incarnation)
-    return pack(["save", *hard, save.first_index, entries_to_wire(save.entries), save.committed, save.cluster])
+    entries, outcomes = entries_to_wire(save.entries), save.outcomes or ()
+    return pack(["save", *hard, save.first_index, entries, save.committed, save.cluster, *outcomes])
 
 
 def _read_save(record: Sequence[Any]) -> Save:
-    _, term, voted_for, voted_incarnation, first, entries, committed, cluster = record
+    _, term, voted_for, voted_incarnation, first, entries, committed, cluster, *outcomes = record
     kept = tuple(Entry(*entry) for entry in entries)
-    return Save(term, voted_for, voted_incarnation, first, kept, None, committed, cluster)
+    return Save(term, voted_for, voted_incarnation, first, kept, None, committed, cluster, tuple(outcomes) or None)
 
 
 def _prepared_record(position: int, token: bytes, prepared: PreparedCommit) -> bytes:

@@ -84,6 +84,8 @@ class Replication:
         storage: the storage of a durable node, or None.
         is_ready: the node has synchronised with a quorum or recovered its rows from disk. Until then, tables would
             wrongly appear empty.
+        has_diverged: the replicated tables may differ from the cluster's (:mod:`exdbsql.cluster.replica.outcomes`).
+        forget_plans: discards the cached plans, which run without a look at `is_ready`.
     """
 
     def __init__(
@@ -98,7 +100,8 @@ class Replication:
     ) -> None:
         self.node_id = node_id
         self.storage = storage
-        self.is_ready = self._is_member = False
+        self.is_ready = self._is_member = self.has_diverged = False
+        self.forget_plans: Callable[[], None] = lambda: None
         self._engine = engine
         self._start_timeout_s = start_timeout_s
         self.node: Any = None
@@ -149,7 +152,7 @@ class Replication:
         self._send_early(send_early)
         self._save_folder = self._kept.save_folder = save_folder
         if self.storage is not None:
-            self.is_ready = self.storage.has_log and not awaits_seed
+            self.is_ready = self.storage.has_log and not (awaits_seed or self.has_diverged)
             self.storage.start(detached=detached)
             self.log.starting = None
             if self.storage.is_alone and not detached:
@@ -197,7 +200,7 @@ class Replication:
         """Like `wait_ready`, but also waits if rows were recovered from disk. Used before writes."""
         if not self._is_member and self._detachment is None:
             self.node.wait_ready(self._start_timeout_s)
-            self.is_ready = self._is_member = True
+            self.is_ready = self._is_member = not self.has_diverged
 
     def synchronised(self) -> None:
         """Mark the node as ready, before waiters are notified. Called repeatedly while it is synchronised.
@@ -207,7 +210,14 @@ class Replication:
         self._recovery.end()
         if self.storage is not None:
             self.storage.check_schema()
+        self.has_diverged = False
         self.is_ready = self._is_member = True
+
+    def diverged(self) -> None:
+        """Refuse the use of replicated tables until the node is synchronised again or detached."""
+        self.has_diverged = True
+        self.is_ready = self._is_member = False
+        self.forget_plans()
 
     # --- outside of the cluster ---------------------------------------------------------------------------------------
 
@@ -240,6 +250,11 @@ class Replication:
             Error: why the node was not let in; it is detached as before. All name the files with what was given up.
         """
         self.node.refuse_when_over()  # before anything is given up
+        if self.has_diverged and not discard:
+            raise ClusterError(
+                f"attaching would lose the rows in which node {self.node_id} has diverged",
+                hint="ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES saves all replicated rows to a file first.",
+            )
         detachment = self._detachment
         if detachment is None:
             if not self.node.is_detached:
@@ -248,7 +263,7 @@ class Replication:
                 self._engine
             )  # the others have taken this node off the list, and it has heard of it
         discarded = DiscardedRows(self._engine, self._save_folder, discard=discard)
-        if self._has_former_changes:
+        if self._has_former_changes or self.has_diverged:
             discarded.save_former_changes()
             self._has_former_changes = False
         discarded.add(detachment.end(discard_to=discarded.folder))
@@ -474,6 +489,8 @@ class Replication:
         An absent bound ID is closed through the log, so it can never commit (:mod:`exdbsql.replication.commit_ids`).
         """
         name = commit_ids.read_name(transaction_id)
+        if self.has_diverged:
+            return commit_ids.UNKNOWN
         if isinstance(name, commit_ids.BoundCommitId):
             return self._status_of_bound(name)
         if name is not None:

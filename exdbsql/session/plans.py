@@ -26,7 +26,7 @@ from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import Error, IntegrityError, NoQuorumError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, denied
 from exdbsql.schema.model.search_path import Names, SearchPath, split_identifiers
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.session.authorization import Authorization, redact_values
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.owner import SessionOwner
@@ -262,9 +262,19 @@ class SessionPlans:
         if missing:
             self._wait_for_definitions(missing)
             return self._look_up(sql, parameters, has_waited=True)
-        if isinstance(found, PlannedStatement) and found.uses_replicated:
+        if isinstance(found, PlannedStatement) and found.uses_replicated or self._may_read_diverged_rows(found):
             self._database.wait_ready()
         return found
+
+    def _may_read_diverged_rows(self, found: PlannedStatement | Control | DdlText) -> bool:
+        """Routines keep their own plans, and COPY has none."""
+        replication = self._database.replication
+        if replication is None or not replication.has_diverged:
+            return False
+        if isinstance(found, Copy) and found.table:
+            store = named_table(self.catalog.tables, found.table)
+            return store is not None and store.kind is REPLICATED
+        return isinstance(found, PlannedStatement) and found.statement.calls_routines
 
     def resolved(self, statement: Control, sql: str) -> Control:
         """A utility statement with stored names."""

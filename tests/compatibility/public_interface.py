@@ -10,12 +10,17 @@ MODULES = ("schema.errors", "cluster.parameters", "shell.tables", "shell.message
 SPECIAL_METHODS = {"__init__", "__enter__", "__exit__", "__aenter__", "__aexit__", "__iter__", "__aiter__"}
 
 
+def described(default):
+    """The text of a default value. That of the initial roles has sets in any order, and internal fields."""
+    return "Access" if type(default).__name__ == "Access" else repr(default).split(" at 0x")[0]
+
+
 def parameters(value):
     """[name, kind, default] for each parameter of a function. The default is None if there is none."""
     if not (inspect.isfunction(value) or inspect.ismethod(value)):
         return []
     return [
-        [each.name, each.kind.name, None if each.default is each.empty else repr(each.default).split(" at 0x")[0]]
+        [each.name, each.kind.name, None if each.default is each.empty else described(each.default)]
         for each in inspect.signature(value).parameters.values()
     ]
 

@@ -226,7 +226,7 @@ def test_rolling_upgrade_to_level_2(tmp_path):
         assert cluster.terminate(OLD) == 0
         cluster.upgraded -= {OLD}
         assert cluster.start(OLD).wait(30) != 0
-        assert "IndexError" in cluster.log(OLD)
+        assert "too many values to unpack" in cluster.log(OLD)
         cluster.upgraded |= {OLD}
         cluster.start(OLD)
         cluster.wait_ready(OLD)

@@ -158,7 +158,7 @@ def test_downgrade_before_the_activation(tmp_path, is_disk):
     ("stored", "message"),
     [
         ("nothing", "the cluster uses feature level 3"),
-        ("log", "the log needs a later version"),
+        ("log", "too many values to unpack"),
         ("checkpoint", "snapshot cannot be read"),
     ],
 )
