@@ -184,7 +184,7 @@ class Database(EngineState):
         """Publish the node-local writes of a commit whose replicated writes arrived in a snapshot."""
         with self.commit_lock:
             if prepared.is_open:
-                changes = node_local_writes(prepared, self.dictionary, self.tables_by_id)
+                changes = node_local_writes(self, prepared)
                 self.close_prepared(prepared)
                 self.publish(changes, self.head[1])
                 self.prune_locked()

@@ -4,7 +4,7 @@ The outcome must stay that of the version that wrote the log, on every node and 
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from exdbsql.engine.ddl.alterations import check_expressions, first_values, row_change, single_steps
 from exdbsql.engine.ddl.definition_changes import (
@@ -27,6 +27,7 @@ from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.layouts import NO_LAYOUTS
 from exdbsql.schema.model.table import REPLICATED, Table, TableKind
 
 
@@ -54,6 +55,8 @@ def prepare_statements(
                 run.step(step, made)
     except RecursionError:
         raise too_complex() from None
+    if run.touched and run.change.made.layouts.since is not None:  # text has no row mappings for them to follow
+        run.change.made = replace(run.change.made, layouts=NO_LAYOUTS)
     run.change.touched = sorted(run.touched)
     run.change.link(database)
     run.check_references()

@@ -30,7 +30,6 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded, expanded_column
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Column, Table
-from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY, DateStyle
@@ -175,28 +174,6 @@ def _parts(statement: DdlStatement, old: Table, new: Table) -> list[tuple[str | 
     if len(old.columns) == len(new.columns):
         return None
     return [(old.column_index(c.name) if old.has_column(c.name) else _first_value(c), c.type) for c in new.columns]
-
-
-def with_types_of(new: Table, old: Table) -> Table:
-    """The table `old`, whose columns have the types that those of `new` have, where these only got further
-    labels or fields.
-    """
-
-    def now(column: Column) -> Column:
-        there = new.column(column.name).type if new.has_column(column.name) else column.type
-        return replace(column, type=there) if converts_to(column.type, there) else column
-
-    return replace(old, columns=tuple(map(now, old.columns)))
-
-
-def change_by_names(before: Dictionary, old: Table, made: Dictionary, new: Table) -> RowChange:
-    """Like `row_change`, but match the columns by name."""
-    parts = [(old.column_index(c.name) if old.has_column(c.name) else _first_value(c), c.type) for c in new.columns]
-    typed = with_types_of(new, old)
-    relabel = _relabelling(old, typed, {})
-    change = compiler().change_function(typed, Definitions(before, _NO_TABLES), parts, new.column_names)
-    accepted = _accepted(made, new)
-    return _reporting(new, partial(ISO_ONLY.run, lambda row: accepted(change(relabel(row)))))
 
 
 def _first_value(column: Column) -> str:

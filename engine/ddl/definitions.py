@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 
-from exdbsql.engine.ddl.node_local_rows import another_origin, followed, former_table
+from exdbsql.engine.ddl.node_local_rows import another_origin, successors
 from exdbsql.engine.ddl.stores import indexes_for, new_store
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.disposal import Footprint
@@ -18,6 +18,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore, footprint_of, shape_of
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes
+from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
@@ -64,8 +65,10 @@ class SchemaOwner(Protocol):
     rebuilt_at: int
     origin: int
     in_cluster: bool
+    records_layouts: bool
     certification: CertificationHistory
     on_database_removed: Callable[[str], None]
+    on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None]
     on_discarded: Callable[[Footprint], None]
 
 
@@ -134,10 +137,12 @@ def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] |
     complete_installation(database)
     touched = sorted({*database.tables_by_id, *(table.id for table in made.tables.values())})
     schema_change = SchemaChange(made, {}, touched)
+    if rows is not None:
+        _convert_node_local(database, schema_change)
     for table in made.tables.values():
         store = database.tables_by_id.get(table.id)
         if rows is not None:
-            store = _taken_over(database, schema_change, table)
+            store = schema_change.stores.get(table.id) or _taken_over(database, made, table)
         elif store is None or store.definition != table:
             store = new_store(database, table)
         schema_change.stores[table.id] = store
@@ -147,29 +152,33 @@ def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] |
     install_schema_change(database, schema_change, rows)
 
 
-def _taken_over(database: SchemaOwner, schema_change: SchemaChange, table: Table) -> TableStore:
-    """A table of another node's dictionary, with the rows that stay."""
-    made, version = schema_change.made, database.head[0] + 1
+def _convert_node_local(database: SchemaOwner, schema_change: SchemaChange) -> None:
+    """Add the LOCAL and DISTRIBUTED tables that keep their rows under another node's dictionary."""
+    own = [store for _, store in sorted(database.tables_by_id.items()) if store.kind is not TableKind.REPLICATED]
+    found, doubtful = successors(own, database.dictionary, schema_change.made, database.head[0] + 1)
+    database.on_doubtful_rows(database.dictionary, doubtful)
+    for table_id, (former, store, match) in found.items():
+        schema_change.stores[table_id] = store
+        if store is not former:
+            schema_change.rebuilt_tables[former] = store, match.change
+    kept_dots = {one.store.distributed for one in found.values()}
+    for store in own:
+        if store.distributed not in kept_dots:
+            database.origin = another_origin(store, database.origin)
+
+
+def _taken_over(database: SchemaOwner, made: Dictionary, table: Table) -> TableStore:
+    """An unchanged replicated table of another node's dictionary, or else an empty table."""
     store = database.tables_by_id.get(table.id)
-    if table.kind is TableKind.REPLICATED:
-        if (
-            store is not None
-            and store.definition == table
-            and database.dictionary.indexes_of(store.name) == made.indexes_of(table.name)
-        ):
-            return store
-    else:
-        there = former_table(database.dictionary, table, made)
-        if there is not None and there.kind is table.kind:
-            former = database.tables[there.name]
-            found = followed(former, database.dictionary, table, made, version)
-            if found is not None:
-                if found[0] is not former:
-                    schema_change.rebuilt_tables[former] = found
-                return found[0]
-            database.origin = another_origin(former, database.origin)
+    if (
+        table.kind is TableKind.REPLICATED
+        and store is not None
+        and store.definition == table
+        and database.dictionary.indexes_of(store.name) == made.indexes_of(table.name)
+    ):
+        return store
     anew = new_store(database, table)
-    anew.rebuilt_at = version
+    anew.rebuilt_at = database.head[0] + 1
     return anew
 
 

@@ -1,146 +1,182 @@
-"""Migrates LOCAL and DISTRIBUTED rows when a node installs another node's definitions.
+"""Converts LOCAL and DISTRIBUTED rows when a node installs another node's definitions.
 
-A node that catches up from a snapshot knows the old and new definitions, but not the DDL between them. Columns are
-matched by name. Added columns get their default, and dropped ones are removed.
-
-If a dropped and an added column have the same type, the change might be a rename. In that case, or if the key changed,
-the rows are discarded, together with the rows that reference them. Other nodes keep what they received, and all the
-rows are exported to the node's data directory (:mod:`exdbsql.replication.discarded_rows`).
-
-Tables are matched by name. Ids are used only if the name is gone, because another cluster may assign different ids. A
-DISTRIBUTED table with a previously unassigned id is always new. Its counters restart at 1, so matching it by name would
-make exchanges miss rows (R10).
+A node that catches up from a snapshot has not seen the DDL between its old and new definitions. The layouts of its
+tables give the exact conversion (:mod:`exdbsql.engine.ddl.layouts`). Without them, names are the only evidence
+(:mod:`exdbsql.engine.ddl.unrecorded_ddl`). Rows that fit no table are discarded, with the rows that reference them.
+Every outcome but the exact one is reported as `DoubtfulRows`, before any row changes.
 
 A node that discards DISTRIBUTED rows takes a new origin. Otherwise, other nodes would mistake its new changes for ones
 they have seen (R10).
 """
 
 import hashlib
-import logging
-from collections.abc import Mapping
-from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from exdbsql.engine.ddl.alterations import change_by_names, with_types_of
-from exdbsql.engine.ddl.definition_changes import needs_rebuild, refuse_by_rows
+from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild
+from exdbsql.engine.ddl.layouts import layout_after, mapping_between
+from exdbsql.engine.ddl.unrecorded_ddl import assumed_mapping, assumed_table
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import NODE_BITS, node_of
+from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
+from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
 from exdbsql.engine.txn.rebuilds import RowChange, changed_rows, rebuilt, same_key
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.layouts import Layout
+from exdbsql.schema.model.table import Table
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
-    from exdbsql.engine.txn.commits import Changes, PreparedCommit
-
-log = logging.getLogger("exdbsql.engine")
+    from exdbsql.engine.txn.state import EngineState
 
 UNKNOWN_TABLE: Final = ""
 """The name of a table of which an in-doubt commit knows only the id. Its rows cannot follow other definitions."""
 
 
-def followed(
-    store: "TableStore", before: Dictionary, table: Table, made: Dictionary, version: int
-) -> "tuple[TableStore, RowChange | None] | None":
-    """A table of the new definition with the rows of `store`, and how they were changed; None if they cannot be kept.
+class Match(NamedTuple):
+    """The table that takes the rows of an earlier one, and their conversion, or None if they stay as they are."""
 
-    It is `store` itself where the rows stay as they are.
-    """
-    old = store.definition
-    if old.name == UNKNOWN_TABLE:
-        return None
-    try:
-        if not _can_follow(old, before, table, made, set()):
-            return None
-        if not needs_rebuild(old, table):
-            return store, None
-        change = change_by_names(before, old, made, table)
-        return rebuilt(store, table, made, store.rows, version, change, may_fail=False), change
-    except Error:
-        return None
+    table: Table
+    change: RowChange | None
+    is_exact: bool
+
+    @property
+    def fate(self) -> Fate:
+        """What to report unless the match is exact."""
+        return "kept" if self.change is None else "converted"
 
 
-def _can_follow(old: Table, before: Dictionary, table: Table, made: Dictionary, asked: set[str]) -> bool:
-    """Whether the rows of a table can, as the definitions tell, and those that they refer to; but for tables that were
-    `asked` already.
+class Successor(NamedTuple):
+    """A table's rows under its new definition. `store` is `former` if they need no rebuild."""
 
-    Raises:
-        DdlNotSupportedError: they might not fit.
-    """
-    now = with_types_of(table, replace(old, id=table.id, name=table.name))
-    if now != table:
-        indexes = [replace(index, table=table.name) for index in before.indexes_of(old.name)]
-        refuse_by_rows(now, table, indexes, made.indexes_of(table.name))
-        if not same_key(now, table) or _may_be_renamed(now, table):
-            return False
-    asked.add(table.name)
-    for parent in (made.tables[key.parent] for key in table.foreign_keys):
-        if parent.name not in asked:
-            former = former_table(before, parent, made)
-            if former is None or not _can_follow(former, before, parent, made, asked):
-                return False
-    return True
+    former: TableStore
+    store: TableStore
+    match: Match
 
 
-def former_table(before: Dictionary, table: Table, made: Dictionary) -> Table | None:
-    """Find the local table that corresponds to a table in another node's dictionary `made`."""
-    if _is_newer(table, before):
-        return None
-    if table.name in before.tables:
-        return before.tables[table.name]
-    renamed = before.table_by_id(table.id)
-    if renamed is not None and renamed.name in made.tables and not _is_newer(made.tables[renamed.name], before):
-        return None
-    return renamed
+@in_own_context
+def successors(
+    stores: Collection[TableStore], before: Dictionary, made: Dictionary, version: int
+) -> tuple[dict[int, Successor], list[DoubtfulRows]]:
+    """Convert node-local tables of `before`. Return them by their ids in `made`, and the rows to report."""
+    layouts = {store: before.layouts.of(store.definition) for store in stores}
+    is_exact = is_recorded(before, made)
+    matches = {
+        store: match
+        for store, layout in layouts.items()
+        if (match := _by_layout(store.definition, layout, made, [store.definition.id], is_exact))
+    }
+    taken = {match.table.id for match in matches.values()}
+    dropped = {one for one in stores if one not in matches and layouts[one].revisions[0] in made.layouts.dropped}
+    for store in (one for one in stores if one not in matches and one not in dropped):
+        match = _by_name(before, store.definition, made, assumed_table(before, store.definition, made))
+        if match is not None and match.table.id not in taken:
+            matches[store] = match
+    found = {}
+    for store, match in matches.items():
+        with suppress(Error):  # another cluster's table may have further unique indexes
+            found[match.table.id] = Successor(store, _converted(store, before, made, match, version), match)
+    _discard_orphans(found, stores, made)
+    doubtful = [DoubtfulRows(one.former, one.match.fate) for one in found.values() if not one.match.is_exact]
+    settled = {one.former for one in found.values()} | {one for one in dropped if one.name not in made.tables}
+    doubtful += [DoubtfulRows(store, "discarded") for store in stores if store not in settled]
+    return found, [one for one in doubtful if one.store.rows]
 
 
-def _is_newer(table: Table, before: Dictionary) -> bool:
-    """Whether it is another table than any before, for all that others say of its rows."""
-    return table.kind is TableKind.DISTRIBUTED and table.id >= before.next_table_id
+def is_recorded(before: Dictionary, made: Dictionary) -> bool:
+    """Whether the layouts of `made` reflect all DDL since `before`."""
+    since = made.layouts.since
+    return before.version == made.version or (since is not None and since <= before.version)
 
 
-def node_local_writes(prepared: "PreparedCommit", made: Dictionary, tables: Mapping[int, "TableStore"]) -> "Changes":
+def _by_layout(old: Table, layout: Layout, made: Dictionary, ids: Iterable[int], is_exact: bool) -> Match | None:
+    """The table among `ids` whose layout descends from `layout`."""
+    for table in filter(None, map(made.table_by_id, ids)):
+        mapping = mapping_between(old, layout, table, made.layouts.of(table))
+        if mapping is not None:
+            return Match(table, mapping.row_change(old, table), is_exact)
+    return None
+
+
+def _by_name(before: Dictionary, old: Table, made: Dictionary, table: Table | None) -> Match | None:
+    with suppress(Error):
+        if table is not None and (mapping := assumed_mapping(before, old, made, table)) is not None:
+            return Match(table, mapping.row_change(old, table), is_exact=False)
+    return None
+
+
+def _converted(store: TableStore, before: Dictionary, made: Dictionary, match: Match, version: int) -> TableStore:
+    old, table = store.definition, match.table
+    checked = checked_indexes(made, table)
+    has_stale_functions = not all(index.is_plain for index in checked) and before.types != made.types
+    if match.change or needs_rebuild(old, table) or has_stale_functions or checked - checked_indexes(before, old):
+        return rebuilt(store, table, made, store.rows, version, match.change, may_fail=False)
+    return store
+
+
+def _discard_orphans(found: dict[int, Successor], stores: Collection[TableStore], made: Dictionary) -> None:
+    """Remove the tables that still reference a table whose rows are discarded."""
+    lost = {store.name for store in stores} - {one.former.name for one in found.values()}
+    while orphans := [
+        table_id
+        for table_id, one in found.items()
+        if any(key.parent in lost for key in one.former.definition.foreign_keys)
+        and any(made.tables[key.parent].id not in found for key in one.match.table.foreign_keys)
+    ]:
+        lost.update(found.pop(table_id).former.name for table_id in orphans)
+
+
+def node_local_writes(database: "EngineState", prepared: PreparedCommit) -> Changes:
     """Return the node-local writes of a commit whose DDL and replicated writes arrived in a snapshot.
 
-    Args:
-        prepared: the commit. After DDL of its own it has written to tables that nobody else has seen.
-        made: the definitions now.
-        tables: theirs, by id.
+    Writes to committed tables have moved with them. Writes after the commit's own DDL are converted here.
     """
+    made, tables, definitions = database.dictionary, database.tables_by_id, prepared.definitions
     changes: Changes = []
+    doubtful = []
     for store, writes in prepared.local_changes:
-        there = tables.get(store.definition.id)
-        if prepared.definitions is not None and store.definition.id in prepared.definitions.new_tables:
-            there = _created(store, prepared.definitions.base, made, tables)
-        if there is store or store.definition.is_temporary:
+        if tables.get(store.definition.id) is store or store.definition.is_temporary:
             changes.append((store, writes))
-        elif there is not None and prepared.definitions is not None:
-            found = followed(store, prepared.definitions.made, there.definition, made, 0)
-            if found is not None:
-                changes.append((there, changed_rows(writes, found[1])))
-            else:
-                log.warning("table %s was altered: discarding %d changes of a commit", there.name, len(writes))
+            continue
+        is_private = not store.dropped and store.name != UNKNOWN_TABLE
+        match = _after_own_ddl(store.definition, definitions, made) if definitions and is_private else None
+        if match is None or not same_key(store.definition, match.table):
+            doubtful.append(DoubtfulRows(store, "discarded", writes))
+            continue
+        changes.append((tables[match.table.id], changed_rows(writes, match.change)))
+        if not match.is_exact:
+            doubtful.append(DoubtfulRows(store, match.fate, writes))
+    database.on_doubtful_rows(made, doubtful)
     return changes
 
 
-def _created(
-    store: "TableStore", base: Dictionary, made: Dictionary, tables: Mapping[int, "TableStore"]
-) -> "TableStore | None":
-    """The table that a commit has created. A snapshot does not tell its final id, so the name comes first."""
-    named = made.tables.get(store.name)
-    if named is not None and named.id >= store.definition.id and named.kind is store.kind:
-        return tables[named.id]
-    renamed = tables.get(store.definition.id)
-    is_new = renamed is not None and base.table_by_id(renamed.definition.id) is None
-    return renamed if renamed is not None and is_new and renamed.shape == store.shape else None
+def _after_own_ddl(own: Table, definitions: DefinitionChange, made: Dictionary) -> Match | None:
+    """Match a table that a commit has created or altered. A snapshot does not tell the final id of a new one."""
+    base, is_new = definitions.base, own.id in definitions.new_tables
+    old = None if is_new else base.table_by_id(own.id)
+    if definitions.resolved is not None and (is_new or _applies_to(base, definitions.resolved)):
+        layout = layout_after(base, old, own, definitions.resolved)
+        match = _by_layout(own, layout, made, made.layouts.tables if is_new else [own.id], is_recorded(base, made))
+        if match is not None or layout.revisions[0] in made.layouts.dropped:
+            return match
+    table = (made.tables.get(own.name) if is_new else None) or made.table_by_id(own.id)
+    if table is None or table.kind is not own.kind or (is_new and base.table_by_id(table.id) is not None):
+        return None
+    return _by_name(definitions.made, own, made, table)
 
 
-def _may_be_renamed(old: Table, new: Table) -> bool:
-    gone = {str(column.type) for column in old.columns if not new.has_column(column.name)}
-    return any(str(column.type) in gone for column in new.columns if not old.has_column(column.name))
+def _applies_to(base: Dictionary, resolved: ResolvedDdl) -> bool:
+    """After a restart, an in-doubt commit may have other starting definitions than those that its mappings read."""
+    with suppress(Error):
+        resolved.delta.preconditions.check(base, {}, {})
+        return True
+    return False
 
 
-def another_origin(store: "TableStore", origin: int) -> int:
+def another_origin(store: TableStore, origin: int) -> int:
     """Return the origin to use after resetting `store`. It differs from `origin` if that has changed the table."""
     if store.distributed is None or not store.distributed.vector.get(origin):
         return origin

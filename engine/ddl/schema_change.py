@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
+from exdbsql.engine.ddl.layouts import layouts_after
 from exdbsql.engine.ddl.stores import altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
@@ -16,9 +17,11 @@ from exdbsql.engine.txn.foreign_key_checks import Written, orphaned_values, vali
 from exdbsql.engine.txn.foreign_keys import Reference, Waivers
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
+from exdbsql.schema.model.layouts import NO_LAYOUTS
 from exdbsql.schema.model.table import Table, TableKind
 
 
@@ -49,6 +52,8 @@ def prepare_schema_change(
     changed = {table.id for pair in changed_tables(database.dictionary, made) for table in pair if table is not None}
     sequences = {ids.get(one, one): position for one, position in resolved.sequences.items()}
     touched = sorted(changed | changes.keys())
+    layouts = layouts_after(database.dictionary, made, resolved, touched) if database.records_layouts else NO_LAYOUTS
+    made = replace(made, layouts=layouts)
     schema_change = SchemaChange(made, database.tables_by_id.copy(), touched, sequences=sequences, ids=ids)
     for table_id in touched:
         old, table = database.tables_by_id.get(table_id), made.table_by_id(table_id)

@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 from exdbsql.engine.log.redo import shipped_record, take_in
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
+from exdbsql.engine.replication import shipments
 from exdbsql.engine.replication.exchange_checks import check_constraints, reserve_replaced
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.garbage import Garbage
@@ -27,7 +28,6 @@ from exdbsql.engine.replication.installation import Installation
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange, incoming_from_wire
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
-from exdbsql.engine.replication.shipments import shipment_of
 from exdbsql.engine.txn.commits import release, reserve
 from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
 from exdbsql.schema.base.steps import BLOCKED, Steps, run_steps
@@ -96,9 +96,9 @@ class Exchange:
         with self._database.commit_lock:
             tables = [(*self._dots(table), vector) for table, vector in wanted.items()]
             reader = self._database.begin(read_only=True)
-            shipments = [shipment_of(*table, reader) for table in tables]
+            shipped = [shipments.shipment_of(*table, reader, self._database.dictionary) for table in tables]
         try:
-            yield from chain(*shipments)
+            yield from chain(*shipped)
         finally:
             reader.end()
 
@@ -147,13 +147,14 @@ class Exchange:
     def _validate(self, pending: PreparedExchange, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
         conflicts = Conflicts(node_of(self._database.origin))
         taken: list[dict[str, int]] = []
-        for source, shipments in shipped:
+        for source, tables in shipped:
             counts: dict[str, int] = {}
-            for table, shipment in groupby(shipments, attrgetter("table")):
+            for table, shipment in groupby(tables, attrgetter("table")):
                 store, dots = self._dots(table)
                 pending.watch([store])
                 incoming = pending.incoming.setdefault(store, Incoming(store))
-                counts[table] = yield from RowMerge(pending, incoming, dots, source, keep, conflicts).run(shipment)
+                merge = RowMerge(pending, incoming, dots, source, keep, conflicts)
+                counts[table] = yield from merge.run(shipment, shipments.form_of(store, self._database.dictionary))
             taken.append(counts)
         if conflicts.count:
             raise conflicts.to_error()

@@ -215,7 +215,7 @@ def _node_local_writes(database: "EngineState", committed: Iterable[PreparedComm
     by_store: dict[TableStore, dict[Key, Row | None]] = {}
     for prepared in committed:
         if prepared.is_open:
-            for store, writes in node_local_writes(prepared, database.dictionary, database.tables_by_id):
+            for store, writes in node_local_writes(database, prepared):
                 by_store.setdefault(store, {}).update(writes)
             database.close_prepared(prepared)
     return list(by_store.items())

@@ -59,12 +59,12 @@ class RowMerge:
         self._runs: deque[tuple[Sequence[Key], int, Sequence[int]]] = deque()
         self._count = 0
 
-    def run(self, shipment: Iterable[TableShipment]) -> Steps[int]:
-        """Merge all pieces. Return the number of rows and tombstones taken."""
+    def run(self, shipment: Iterable[TableShipment], form: str) -> Steps[int]:
+        """Merge all pieces, which must have this `form`. Return the number of rows and tombstones taken."""
         incoming = self._incoming
         present: dict[Key, None] | None = None
         for piece in shipment:
-            if piece.form != shipments.form_of(self._store):
+            if piece.form != form:
                 raise altered_table(self._store.name, self._source)
             self._vector, changes = piece.vector, piece.changes
             if changes and changes[0][2] == shipments.COMPLETE_ORIGIN:

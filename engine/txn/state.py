@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.interruption import finish_publication
 from exdbsql.engine.txn.overlay import Overlay
@@ -75,6 +76,8 @@ class EngineState:
         redo: logs changes before they are published; None if the database is not durable.
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
+        on_doubtful_rows: called with definitions and node-local rows, before a snapshot may change or discard these.
+        records_layouts: whether DDL maintains the dictionary's row layouts, which need feature level 3.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
         before_ddl: called with the text, statement and dictionary of permanent DDL in a transaction. It may refuse it,
             and returns the overrides that apply to it.
@@ -117,6 +120,8 @@ class EngineState:
         self.redo: Redo | None = None
         self.on_database_removed: Callable[[str], None] = lambda name: None
         self.on_discarded: Callable[[Footprint], None] = lambda discarded: None
+        self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
+        self.records_layouts = True
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.before_ddl: Callable[..., Overrides | None] | None = None
         self._closed = False

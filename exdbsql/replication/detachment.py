@@ -9,27 +9,27 @@ holds the rows until then.
 DDL is refused while detached, because table numbers must be equal on all nodes.
 """
 
-import logging
-from collections.abc import Iterable, Sequence
-from dataclasses import replace
+from collections.abc import Iterable
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.node_local_rows import another_origin, followed, former_table
+from exdbsql.engine.ddl.definition_changes import checked_indexes
+from exdbsql.engine.ddl.node_local_rows import another_origin, is_recorded, successors
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dots, merged
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.commits import PreparedCommit, changes_of, reserve
+from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
+from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.discarded_rows import save_rows, write_script
+from exdbsql.replication.discarded_rows import report_doubtful, write_script
 from exdbsql.replication.local_changes import LocalChange, list_of, script_of
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import ClusterError, DdlNotSupportedError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
-
-log = logging.getLogger("exdbsql.cluster")
+from exdbsql.schema.model.table import Table, TableKind
 
 
 def refuse_ddl() -> DdlNotSupportedError:
@@ -95,7 +95,7 @@ class Detachment:
                 )
             saved = None
             if changes and discard_to is not None:
-                saved = write_script(discard_to, "local changes", script_of(changes))
+                saved = write_script(discard_to, "local changes", script_of(changes, self._engine.dictionary))
                 self._undo(changes)
             self._is_over = True
             self._engine.return_to_cluster()
@@ -121,6 +121,15 @@ class Detachment:
         engine.prune()
 
 
+@dataclass(slots=True, eq=False)
+class _SetAside:
+    """The node-local tables of one log position, each with the in-doubt commits that write to it."""
+
+    position: int
+    definitions: Dictionary
+    tables: dict[TableStore, set[PreparedCommit]] = field(default_factory=dict)
+
+
 class KeptTables:
     """Holds LOCAL and DISTRIBUTED rows while a replay of the log recreates and alters their tables.
 
@@ -129,120 +138,118 @@ class KeptTables:
     nodes know the previous counters (R10, version-vector merge).
 
     Attributes:
-        save_folder: receives rows that cannot be restored. If None, they are lost.
+        save_folder: receives the rows that have no exact conversion. If None, they are only reported.
+        saved: the files written there.
     """
 
     def __init__(self, engine: Engine) -> None:
         self.save_folder: Path | None = None
+        self.saved: list[Path] = []
         self._engine = engine
-        self._kept: dict[str, TableStore] = {}
-        self._position = 0
-        self._definitions = engine.dictionary
+        self._kept: list[_SetAside] = []  # the newest first; there are several if a replay starts again
+        engine.on_doubtful_rows = self._report
 
     def __bool__(self) -> bool:
         return bool(self._kept)
 
-    def own_tables(self) -> list[TableStore]:
-        """Return the current node-local tables."""
-        return [store for store in self._engine.tables.values() if store.kind is not TableKind.REPLICATED]
-
     def set_aside(self) -> None:
-        """Take the rows out of their tables before the log's initial state is restored."""
+        """Take the rows out of their tables before an earlier state of the log is restored."""
         engine = self._engine
-        engine.exchange.drop_kept()  # they build on the rows that go: taken alone, they would leave a gap (R10, version-vector merge)
+        engine.exchange.drop_kept()  # without the rows that they build on, they would leave a gap (R10)
         with engine.commit_lock:
-            self._position, self._definitions = engine.head[1], engine.dictionary
-            for store in self.own_tables():
-                if not store.rows and store.distributed is None:
-                    continue
-                kept = TableStore(store.definition, engine.head[0], sized=store.size_of is not None)
-                kept.load(dict(store.rows))
-                kept.distributed = store.distributed
-                engine.origin = another_origin(store, engine.origin)
-                if store.distributed is not None:
-                    store.distributed = Dots()
-                engine.publish([(store, dict.fromkeys(store.rows))], engine.head[1], ())
-                self._kept.setdefault(store.name, kept)
+            aside = _SetAside(engine.head[1], engine.dictionary)
+            for store in engine.tables.values():
+                if store.kind is not TableKind.REPLICATED and (store.rows or store.distributed or store.reserved.keys):
+                    self._take(store, aside)
+            if aside.tables:
+                self._kept.insert(0, aside)
         engine.prune()
 
-    def keep(self, stores: Iterable[TableStore], definitions: Dictionary) -> None:
-        """Retain those of the given tables that no longer exist."""
-        if not self._kept:
-            self._definitions = definitions
-        tables = self._engine.tables
-        for store in stores:
-            there = tables[store.name].rows if store.name in tables else {}
-            if store.dropped and store.rows.keys() - there.keys():
-                self._kept[store.name] = store
+    def _take(self, store: TableStore, aside: _SetAside) -> None:
+        engine = self._engine
+        kept = TableStore(store.definition, engine.head[0], sized=store.size_of is not None)
+        kept.load(dict(store.rows))
+        kept.distributed = store.distributed
+        engine.origin = another_origin(store, engine.origin)
+        if store.distributed is not None:
+            store.distributed = Dots()
+        engine.publish([(store, dict.fromkeys(store.rows))], engine.head[1], ())
+        aside.tables[kept] = {one for one in store.reserved.keys.values() if isinstance(one, PreparedCommit)}
+        for prepared in aside.tables[kept]:
+            prepared.move(store, kept, None)
 
-    def bring_back(self, upcoming: int | None = None, *, is_beginning: bool = False) -> None:
-        """Restore rows to recreated tables with the same name and shape.
+    def after_snapshot(self) -> None:
+        """Restore the rows that a snapshot has overtaken, and those that the rest of the replay will not alter."""
+        engine = self._engine
+        for aside in list(self._kept):
+            if engine.head[1] > aside.position:
+                self._convert(aside)
+            elif is_recorded(engine.dictionary, aside.definitions):
+                self._restore_unchanged(aside)
 
-        Args:
-            upcoming: the entry that is applied next.
-            is_beginning: all of the log is still to come. A table with another number is then another one, which the
-                log drops.
-        """
-        if upcoming is not None and upcoming <= self._position:
-            return
-        while any(self._bring_back(name, is_beginning) for name in list(self._kept)):
-            pass
+    def bring_back(self, upcoming: int) -> None:
+        """Restore the rows that were set aside before the entry `upcoming`, which is applied next."""
+        for aside in list(self._kept):
+            if upcoming > aside.position:
+                self._restore_unchanged(aside)
 
-    def _bring_back(self, name: str, is_beginning: bool) -> bool:
-        """Whether the table is there again; rows come behind those that they refer to."""
-        old, store = self._kept[name], self._engine.tables.get(name)
-        if store is None or replace(store.definition, id=old.definition.id) != old.definition:
-            return False
-        if store.definition.id != old.definition.id if is_beginning else not self._is_former(old, store):
-            return False
-        if any(key.parent != name and key.parent in self._kept for key in old.definition.foreign_keys):
-            return False
-        del self._kept[name]
-        self._move(old, store)
-        return True
-
-    def forget(self) -> None:
-        """After synchronising, convert the rows to their tables' current definitions and forget dropped tables.
+    def convert_all(self) -> None:
+        """After synchronising, convert the remaining rows to the current definitions.
 
         Raises:
-            OperationalError: rows can be neither converted nor saved; nothing has changed.
+            OperationalError: rows can be neither converted nor saved. They stay here.
         """
+        for aside in list(self._kept):
+            self._convert(aside)
+
+    def _restore_unchanged(self, aside: _SetAside) -> None:
+        """Restore the tables that have their definitions and layouts again, as have the tables that they reference."""
+        waiting = {old.name for old in aside.tables if not self._is_unchanged(old.definition, aside.definitions)}
+        todo = list(waiting)
+        for name in todo:
+            children = {child.name for child, _ in aside.definitions.referencing(name)} - waiting
+            waiting |= children
+            todo += children
+        for old in [one for one in aside.tables if one.name not in waiting]:
+            self._move(old, self._engine.tables[old.name])
+            self._move_commits(aside.tables.pop(old), old, self._engine.tables[old.name], None)
+        if not aside.tables:
+            self._kept.remove(aside)
+
+    def _is_unchanged(self, table: Table, before: Dictionary) -> bool:
+        now = self._engine.dictionary
+        return (
+            now.tables.get(table.name) == table
+            and now.layouts.of(table).revisions == before.layouts.of(table).revisions
+            and checked_indexes(now, table) <= checked_indexes(before, table)
+        )
+
+    def _convert(self, aside: _SetAside) -> None:
         engine = self._engine
-        moves, lost = [], []
-        for name, old in self._kept.items():
-            store = engine.tables.get(name)
-            if store is None or store.kind is not old.kind:
-                continue
-            found = None
-            if self._is_former(old, store):
-                found = followed(old, self._definitions, store.definition, engine.dictionary, engine.head[0])
-            if found is not None:
-                moves.append((found[0], store))
-            elif old.rows:
-                lost.append(old)
-        if lost:
-            self._save(lost)
-        for source, store in moves:
-            self._move(source, store)
-        self._kept.clear()
+        found, doubtful = successors(aside.tables, aside.definitions, engine.dictionary, engine.head[0])
+        self._report(aside.definitions, doubtful)
+        for table_id, (old, converted, match) in found.items():
+            self._move(converted, engine.tables_by_id[table_id])
+            if converted.reserved is old.reserved:  # the keys are the same
+                self._move_commits(aside.tables.pop(old), old, engine.tables_by_id[table_id], match.change)
+        for old in aside.tables:
+            old.dropped = True
+        self._kept.remove(aside)
 
-    def _is_former(self, old: TableStore, store: TableStore) -> bool:
-        former = former_table(self._definitions, store.definition, self._engine.dictionary)
-        return former is not None and former.name == old.name
+    def _report(self, definitions: Dictionary, doubtful: list[DoubtfulRows]) -> None:
+        if (path := report_doubtful(self.save_folder, definitions, doubtful)) is not None:
+            self.saved.append(path)
 
-    def _save(self, stores: Sequence[TableStore]) -> None:
-        where = "lost"
-        if self.save_folder is not None:
-            where = f"saved in {save_rows(self.save_folder, stores, 'LOCAL and DISTRIBUTED tables')}"
-        for store in stores:
-            log.warning(
-                "table %s was altered or recreated while this node was away, and its rows cannot be "
-                "converted: %d %s rows are %s",
-                store.name,
-                len(store.rows),
-                store.kind.value,
-                where,
-            )
+    def _move_commits(
+        self, commits: Iterable[PreparedCommit], old: TableStore, store: TableStore, change: RowChange | None
+    ) -> None:
+        """Point in-doubt writes at the restored table, and reserve their keys there so that they follow later DDL."""
+        engine = self._engine
+        with engine.commit_lock:
+            for prepared in (one for one in commits if one.is_open):
+                prepared.move(old, store, change)
+                moved = [one for one in prepared.local_changes if one[0] is store]
+                prepared.reserved_in += reserve(moved, prepared, engine.links)
 
     def _move(self, old: TableStore, store: TableStore) -> None:
         """Rows that were written meanwhile stay."""

@@ -8,19 +8,34 @@ A node may discard:
 - the rows of a LOCAL or DISTRIBUTED table that was altered in an unknown way during its absence.
 """
 
+import logging
 import time
 from collections.abc import Iterable, Iterator
+from itertools import chain
 from pathlib import Path
+from typing import Final
 
 from exdbsql.cluster.host.attachment import refuse_another_cluster
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.node_local_rows import UNKNOWN_TABLE
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
 from exdbsql.replication.local_changes import LocalChange, script_of
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.disk_sync import make_folder, sync_file, sync_folder
+from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError, OperationalError
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
+
+log = logging.getLogger("exdbsql.cluster")
+
+_OUTCOMES: Final[dict[Fate, str]] = {
+    "kept": "may have been altered while this node was away, but has the same columns",
+    "converted": "was altered in an unknown way while this node was away, and its columns were matched by name",
+    "discarded": "was altered or recreated while this node was away, and its rows cannot be converted",
+}
 
 
 class DiscardedRows:
@@ -82,13 +97,43 @@ def save_replicated(engine: Engine, folder: Path) -> Path | None:
         OperationalError: the file cannot be written.
     """
     stores = [store for store in engine.tables.values() if store.kind is TableKind.REPLICATED and store.rows]
-    return save_rows(folder, stores) if stores else None
+    rows = chain.from_iterable(map(_all_rows, stores))
+    return write_script(folder, "rows", script_of(rows, engine.dictionary)) if stores else None
 
 
-def save_rows(folder: Path, stores: Iterable[TableStore], tables: str = "replicated tables") -> Path:
-    """Write all rows of these to a file; otherwise as `write_script`."""
-    rows = (LocalChange(store, key, None, row) for store in stores for key, row in copy_of(store.rows).items())
-    return write_script(folder, "rows", script_of(rows), tables)
+def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list[DoubtfulRows]) -> Path | None:
+    """Log node-local rows that have no exact conversion, and save those that change. Return the file, if any.
+
+    Raises:
+        OperationalError: the file cannot be written.
+    """
+    changing, path = [one for one in doubtful if one.fate != "kept"], None
+    if changing and folder is not None:
+        path = write_script(folder, "rows", _script_of_doubtful(changing, definitions), "LOCAL and DISTRIBUTED tables")
+    for store, fate, writes in doubtful:
+        where = "kept" if fate == "kept" else "lost" if path is None else f"saved in {path}"
+        name, count = without_prefixes(store.name) or store.definition.id, len(writes or store.rows)
+        log.warning("table %s %s: %d original %s rows are %s", name, _OUTCOMES[fate], count, store.kind.value, where)
+    return path
+
+
+def _script_of_doubtful(doubtful: list[DoubtfulRows], definitions: Dictionary) -> Iterator[str]:
+    changes: list[LocalChange] = []
+    for store, _, writes in doubtful:
+        if writes is None:
+            changes += _all_rows(store)
+            continue
+        for key, row in writes.items():
+            before = store.rows.get(key)
+            if store.name == UNKNOWN_TABLE or (row is None and before is None):
+                yield f"-- Table {store.name or store.definition.id!r}, key {key!r}: {row or 'deleted'!r}"
+            elif row != before:
+                changes.append(LocalChange(store, key, before, row))
+    yield from script_of(changes, definitions)
+
+
+def _all_rows(store: TableStore) -> Iterator[LocalChange]:
+    return (LocalChange(store, key, None, row) for key, row in copy_of(store.rows).items())
 
 
 def write_script(folder: Path, what: str, statements: Iterable[str], tables: str = "replicated tables") -> Path:

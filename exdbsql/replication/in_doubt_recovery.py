@@ -40,8 +40,7 @@ class InDoubtRecovery:
     def end(self) -> None:
         """Finish recovery once the node is synchronised. Cheap if nothing is pending."""
         if self._kept:
-            self._kept.bring_back()
-            self._kept.forget()
+            self._kept.convert_all()
         while self._commits:
             token = self._commits.pop()
             prepared = self._prepared.pop(token, None)

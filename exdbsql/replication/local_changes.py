@@ -1,7 +1,7 @@
 """Describes a detached node's changes to replicated tables, as a list or as SQL.
 
 A change is a key with its original and current row; intermediate versions are not recorded. The SQL can run on any
-node. It identifies a row without a primary key by all of its values.
+node. It identifies a row without a primary key by all of its values, and changes only one of several equal rows.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -11,8 +11,10 @@ from typing import Any
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import key_text
+from exdbsql.replication.replay_guards import without_side_effects
 from exdbsql.replication.replay_order import replay_order
 from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -69,11 +71,13 @@ def list_of(changes: Sequence[LocalChange]) -> str:
     return "\n".join(lines)
 
 
-def script_of(changes: Iterable[LocalChange]) -> Iterator[str]:
-    """The statements of all changes, in an order in which they can run."""
+def script_of(changes: Iterable[LocalChange], dictionary: Dictionary | None = None) -> Iterator[str]:
+    """The statements of all changes, in an order in which they can run. They cause no further changes."""
     listed = list(changes)
-    order = replay_order([(change.store.definition, change.before, change.after) for change in listed])
-    return (listed[place].statement for place in order)
+    rows = [(change.store.definition, change.before, change.after) for change in listed]
+    return without_side_effects(
+        (listed[place].statement for place in replay_order(rows)), rows, dictionary or Dictionary()
+    )
 
 
 def literal(value: Any, kind: SqlType) -> str:
@@ -84,7 +88,10 @@ def literal(value: Any, kind: SqlType) -> str:
 def _where(table: Table, row: Row) -> str:
     by_name = dict(zip(table.columns, row, strict=True))
     keys = table.primary_key.columns if table.primary_key is not None else table.column_names
-    return " AND ".join(_is(column, by_name[column]) for column in map(table.column, keys))
+    condition = " AND ".join(_is(column, by_name[column]) for column in map(table.column, keys))
+    if table.primary_key is not None:
+        return condition
+    return f"ctid = (SELECT ctid FROM {quote_name(table.name)} WHERE {condition} LIMIT 1)"
 
 
 def _is(column: Column, value: Any) -> str:

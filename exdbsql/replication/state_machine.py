@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import COLUMN_BATCHES
+from exdbsql.cluster.features import COLUMN_BATCHES, LEVEL_3_DDL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builder, Builds
@@ -100,6 +100,7 @@ class ReplicatedStateMachine:
         """Set the active feature level, which selects the rules for index expressions in certification."""
         with self._engine.commit_lock:
             index_rules.use_level(self._engine, level)
+            self._engine.records_layouts = level >= LEVEL_3_DDL
             self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
             self._by_column = level >= COLUMN_BATCHES
 
@@ -231,20 +232,18 @@ class ReplicatedStateMachine:
             return
         if self._storage is not None:
             self._storage.replaced()
-        own, definitions = self._kept.own_tables(), self._engine.dictionary
         parts = early_data.Parts.from_chunks(chunks)
         named = self.named.after(chunks)
         local_write_tokens = LocalWriteTokens.from_chunk(next(chunks, b""))
         head = next(chunks, b"")
-        is_beginning = position_of(head) == 0
-        if is_beginning:
+        position = position_of(head)
+        if position is not None and (position == 0 or position < self._engine.applied_position):
             self._kept.set_aside()
         took_place = local_write_tokens.of_node(self._node_id)
         committed = [prepared for token, prepared in copy_of(self._prepared).items() if token in took_place]
         self._engine.import_replicated(itertools.chain((head,), chunks), committed)
         self._parts, self.named, self._local_write_tokens = parts, named, local_write_tokens
-        self._kept.keep(own, definitions)
-        self._kept.bring_back(is_beginning=is_beginning)
+        self._kept.after_snapshot()
 
     def dictionary_text(self) -> str:
         """The dictionary as canonical DDL."""

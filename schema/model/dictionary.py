@@ -28,6 +28,7 @@ from exdbsql.schema.model.ddl_statements import (
 from exdbsql.schema.model.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differences
 from exdbsql.schema.model.extensions import Extension
+from exdbsql.schema.model.layouts import NO_LAYOUTS, Layouts, layouts_from_wire, layouts_to_wire
 from exdbsql.schema.model.lookups import Lookup, Term
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of
 from exdbsql.schema.model.relation_names import RelationNames
@@ -106,6 +107,7 @@ class Dictionary:
         routines: by name, all overloads in the order of their creation.
         triggers: by table or view, in the order of their names.
         extensions: the installed ones of all databases, by name.
+        layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
     """
 
     tables: PersistentMap[str, Table] = field(default_factory=PersistentMap)
@@ -122,6 +124,7 @@ class Dictionary:
     routines: PersistentMap[str, tuple[Routine, ...]] = field(default_factory=PersistentMap)
     triggers: PersistentMap[str, tuple[Trigger, ...]] = field(default_factory=PersistentMap)
     extensions: PersistentMap[str, Extension] = field(default_factory=PersistentMap)
+    layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     # A copy inherits the lookups of its original, and brings them up to date when it first uses them.
     _structure: Lookup = field(default=Lookup(structural_terms), compare=False, repr=False)
     _references: Lookup = field(default=Lookup(textual_terms), compare=False, repr=False)
@@ -382,6 +385,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
         **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
         **({"databases": databases} if databases != {"": {}} else {}),
         **({"access": access_to_wire(dictionary.access)} if has_access else {}),
+        **({} if for_client or dictionary.layouts.since is None else {"layouts": layouts_to_wire(dictionary.layouts)}),
         "version": dictionary.version,
         "next_table_id": dictionary.next_table_id,
         "types": list(map(type_to_wire, known)),
@@ -411,6 +415,7 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
             triggers=PersistentMap({group[0].relation: group for group in triggers}),
             tables=PersistentMap({table.name: table for table in tables}),
             indexes=PersistentMap({index.name: index for index in indexes}),
+            layouts=layouts_from_wire(packed["layouts"]) if "layouts" in packed else NO_LAYOUTS,
             version=int(packed["version"]),
             next_table_id=int(packed["next_table_id"]),
             types=PersistentMap(types),

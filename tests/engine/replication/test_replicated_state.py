@@ -211,9 +211,12 @@ OWN = {"spread": ("1", "one", "ONE"), "felt": ("ok", "{sad,ok}", "x"), "parent":
 """A row of each table, as text."""
 
 
-def away_and_back(make_database: Make, alterations: str, position: int = 9) -> tuple[Database, int]:
+def away_and_back(
+    make_database: Make, alterations: str, position: int = 9, *, has_layouts: bool = True
+) -> tuple[Database, int]:
     """A node with rows of its own takes over a state in which their tables were altered; the node, and its former origin."""
     source, target = make_database(SPREAD), make_database(SPREAD)
+    source.records_layouts = has_layouts
     for db, node_id in ((source, 1), (target, 2)):
         db.enter_cluster(node_id, 7)
     txn = target.begin()
@@ -272,7 +275,7 @@ def test_a_table_that_was_made_anew_knows_no_former_changes(make_database: Make)
 
 @pytest.mark.parametrize(("alterations", "count"), [("add column w integer", 1), ("rename column v to w", 0)])
 def test_rows_stay_or_go_with_those_that_they_refer_to(make_database: Make, alterations: str, count: int) -> None:
-    target, _ = away_and_back(make_database, "alter table parent " + alterations)
+    target, _ = away_and_back(make_database, "alter table parent " + alterations, has_layouts=False)
     assert [len(target.tables[name].rows) for name in ("parent", "child", "spread")] == [count, count, 1]
 
 
@@ -298,7 +301,7 @@ def test_rows_follow_soon_where_tables_refer_to_each_other_in_many_ways(make_dat
 )
 def test_rows_whose_columns_may_have_been_renamed_are_given_up(make_database: Make, alterations: str) -> None:
     """The node's next change must not have the number of one that others have seen."""
-    target, origin = away_and_back(make_database, alterations)
+    target, origin = away_and_back(make_database, alterations, has_layouts=False)
     store = target.tables["spread"]
     assert not store.rows
     txn = target.begin()
@@ -336,3 +339,15 @@ def test_a_row_replaces_an_equal_one_with_another_text(make_database: Make) -> N
     entry(source, 2, {1: (1, Decimal("1.00"))})
     target.import_replicated(source.export_replicated())
     assert str(all_rows(target)["t"][0][1][1]) == "1.00"
+
+
+def test_column_ids_of_another_cluster_are_not_trusted(make_database: Make) -> None:
+    source, target = make_database(DDL), make_database(DDL)
+    apply_ddl(source, 1, "alter table here add theirs integer")
+    apply_ddl(target, 1, "alter table here add ours integer")
+    target.publish([(target.tables["here"], {1: (1, 2)})], 1)
+    reported = []
+    target.on_doubtful_rows = lambda definitions, rows: reported.extend(rows)
+    target.import_replicated(source.export_replicated())
+    assert not target.tables["here"].rows
+    assert [(one.fate, one.store.rows) for one in reported] == [("discarded", {1: (1, 2)})]

@@ -189,7 +189,7 @@ def test_a_node_that_was_away_long_takes_over_the_state_of_others(
 def test_own_rows_whose_tables_got_other_names_while_the_node_was_away(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Tables are known by their numbers; a column under a new name could be another one, so its rows go to a file, with those that refer to them."""
+    """The node reads its layouts from disk, and the current ones from a snapshot."""
     monkeypatch.setattr("exdbsql.cluster.host.runtime.ReplicaConfig", partial(ReplicaConfig, compact_entries=20))
     with nodes(tmp_path, ranks=(1, 1, 1), is_disk=True) as made:
         with made.connect(0) as con:
@@ -216,12 +216,8 @@ def test_own_rows_whose_tables_got_other_names_while_the_node_was_away(
             with made.connect(0) as con:
                 assert con.execute("SELECT * FROM mine WHERE note = 'it''s here'").fetchall() == [(1, "it's here")]
                 assert con.execute("SELECT * FROM spread").fetchall() == [("a", 1)]
-                assert con.execute("SELECT id FROM told UNION ALL SELECT id FROM again").fetchall() == []
-            (saved,) = tmp_path.rglob("discarded-rows-*.sql")
-            assert saved.read_text().splitlines()[1:] == [
-                "INSERT INTO told (id, note) VALUES (CAST('1' AS integer), CAST('it''s here' AS text));",
-                "INSERT INTO again (id) VALUES (CAST('1' AS integer));",
-            ]
+                assert con.execute("SELECT words FROM told JOIN again USING (id)").fetchall() == [("it's here",)]
+            assert not list(tmp_path.rglob("discarded-rows-*.sql"))
             made.crash(0)
 
 

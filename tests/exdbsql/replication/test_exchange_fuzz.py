@@ -141,7 +141,7 @@ def _packable(value: Any) -> Any:
 def test_nonsense_is_refused_and_changes_nothing_by_half(seed: int) -> None:
     rng = Random(seed)
     engine, coordinator, line = node()
-    forms = [form_of(engine.tables[name]) for name in ("x", "y")]
+    forms = [form_of(engine.tables[name], engine.dictionary) for name in ("x", "y")]
     results: list[object] = []
     for _ in range(300):
         if rng.random() < 0.05:

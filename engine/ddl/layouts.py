@@ -1,0 +1,89 @@
+"""Records row layouts (:mod:`exdbsql.schema.model.layouts`), and converts rows of any earlier layout.
+
+A layout follows the row mapping that each DDL entry carries. `mapping_between` therefore equals the composition of the
+mappings that a node would have applied one by one. A mapping with computed values starts a new chain of layouts.
+
+Only LOCAL and DISTRIBUTED tables are recorded, because no other rows outlast a change of their definition.
+"""
+
+from collections.abc import Iterable, Mapping
+from itertools import count
+from typing import Final
+
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.row_mapping import RowMapping, Source, relabelled
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.layouts import Layout, Layouts, StoredColumn, first_layout, labels_of, new_column, revision_of
+from exdbsql.schema.model.table import REPLICATED, Column, Table
+
+MAX_DROPPED: Final = 4096
+"""How many dropped tables are remembered. A returning node treats an older one as a table of another cluster."""
+
+
+def mapping_between(old: Table, earlier: Layout, new: Table, layout: Layout) -> RowMapping | None:
+    """The conversion of rows of `old` in the layout `earlier`, or None if `layout` does not descend from it."""
+    if not layout.descends_from(earlier):
+        return None
+    positions = {stored.id: at for at, stored in enumerate(earlier.columns)}
+
+    def source(column: Column, stored: StoredColumn) -> Source:
+        at = positions.get(stored.id)
+        if at is None:
+            return Source(constant=stored.missing_value)
+        former_ids = earlier.columns[at].label_ids
+        if column.type == old.columns[at].type and stored.label_ids == former_ids:
+            return Source(at)
+        former = dict(zip(former_ids, labels_of(old.columns[at]), strict=True))
+        current = zip(stored.label_ids, labels_of(column), strict=True)
+        return Source(at, labels={former[one]: label for one, label in current if one in former})
+
+    return RowMapping(tuple(map(source, new.columns, layout.columns)))
+
+
+def layouts_after(before: Dictionary, made: Dictionary, resolved: ResolvedDdl, touched: Iterable[int]) -> Layouts:
+    """The layouts of `made`, which `resolved` has made from `before` by changing the tables `touched`."""
+    since, tables, dropped = before.layouts
+    for table_id in touched:
+        old, new = before.table_by_id(table_id), made.table_by_id(table_id)
+        if new is not None and new.kind is not REPLICATED:
+            tables = tables.set(table_id, layout_after(before, old, new, resolved))
+        elif old is not None and old.kind is not REPLICATED:
+            tables, dropped = tables.without([table_id]), (*dropped, before.layouts.of(old).revisions[0])
+    return Layouts(before.version if since is None else since, tables, dropped[-MAX_DROPPED:])
+
+
+def layout_after(before: Dictionary, old: Table | None, new: Table, resolved: ResolvedDdl) -> Layout:
+    """The layout of one table after `resolved`. Its origin can compute it without knowing the entry's position."""
+    if old is None:
+        return first_layout(new, (resolved.position, resolved.delta.ids.start))
+    layout = before.layouts.of(old)
+    change = next((one for one in resolved.tables if one.table_id == old.id), None)
+    if change is None:
+        return layout
+    mapping = change.mapping or RowMapping.unchanged(old)
+    if change.is_emptied or mapping.has_computed:
+        return first_layout(new, layout.revisions[-1])
+    return _mapped(layout, old, new, mapping)
+
+
+def _mapped(layout: Layout, old: Table, new: Table, mapping: RowMapping) -> Layout:
+    ids = count(layout.next_column_id)
+    columns = tuple(
+        new_column(next(ids), column, source.constant)
+        if source.position is None
+        else _carried(layout.columns[source.position], old.columns[source.position], column, source.labels)
+        for source, column in zip(mapping.sources, new.columns, strict=True)
+    )
+    if mapping.sources == RowMapping.unchanged(old).sources and old.column_types == new.column_types:
+        return layout
+    return Layout(columns, next(ids), (*layout.revisions, revision_of(new, columns, layout.revisions[-1])))
+
+
+def _carried(stored: StoredColumn, old: Column, new: Column, renamed: Mapping[str, str] | None) -> StoredColumn:
+    """The identity of a column whose values stay, apart from `renamed` labels."""
+    names = renamed or {}
+    known = {names.get(label, label): one for label, one in zip(labels_of(old), stored.label_ids, strict=True)}
+    unused = count(max(stored.label_ids, default=-1) + 1)
+    label_ids = tuple(known[label] if label in known else next(unused) for label in labels_of(new))
+    value = stored.missing_value if renamed is None else relabelled(new.type, stored.missing_value, renamed)
+    return StoredColumn(stored.id, label_ids, value)

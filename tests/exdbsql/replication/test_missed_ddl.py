@@ -1,0 +1,217 @@
+"""A node that misses DDL ends with the node-local rows of a node that applied each statement."""
+
+import random
+
+import pytest
+
+import exdbsql as exdb
+from exdbsql.schema.base.steps import run_steps
+
+from .random_migrations import ROWS, SCHEMA, migrate, run, stored_rows
+
+
+class Cluster:
+    """Three nodes over a model log. Node 0 runs DDL, node 1 applies it, and node 2 can be away."""
+
+    def __init__(self, nodes, log, folder):
+        self.log, self.folder = log, folder
+        _, self.witness, self.absent = nodes
+        self.origin, self.present, self.away = connections = [database.connect() for database in nodes]
+        for con in connections:
+            con.autocommit = True
+        self.absent.replication._kept.save_folder = folder
+        self.machine = self.absent.replication.log
+        self.initial = self.snapshot()
+
+    def snapshot(self):
+        return len(self.log.entries), list(self.witness.replication.log.snapshot())
+
+    def on_both(self, script):
+        for con in (self.present, self.away):
+            run(con, script)
+
+    def leave(self):
+        self.node = self.log.nodes.pop()
+
+    def come_back(self, *snapshots):
+        """Install the snapshots, by default a current one, and apply the rest of the log."""
+        snapshots = snapshots or [self.snapshot()]
+        for _, chunks in snapshots:
+            self.machine.restore(iter(chunks))
+        self.machine.use_level(self.log.nodes[0].feature_level)
+        for index, entry in list(enumerate(self.log.entries, 1))[snapshots[-1][0] :]:
+            self.machine.apply(index, *entry)
+        self.log.nodes.append(self.node)
+        self.absent.replication.synchronised()
+
+    def limit_level(self, highest):
+        for node in self.log.nodes:
+            node.supports_level = lambda level: level <= highest
+
+    def saved(self):
+        return "".join(path.read_text() for path in self.folder.glob("*.sql"))
+
+
+@pytest.fixture
+def cluster(nodes, log, tmp_path):
+    return Cluster(nodes, log, tmp_path)
+
+
+SEEDS = [
+    *range(8),
+    *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(8, 32)),
+    *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(32, 300)),
+]
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_random_ddl(cluster, seed, caplog):
+    rng = random.Random(seed)
+    run(cluster.origin, SCHEMA)
+    cluster.on_both(ROWS)
+    for _ in range(2):
+        older = cluster.snapshot()
+        done = migrate(cluster.origin, rng, 2)
+        cluster.leave()
+        done += migrate(cluster.origin, rng, 8)
+        current = cluster.snapshot()
+        cluster.come_back(*[[current], [current], [cluster.initial, current], [older]][seed % 4])
+        assert stored_rows(cluster.absent) == stored_rows(cluster.witness), "\n".join(done)
+        assert tombstones(cluster.absent) == tombstones(cluster.witness)
+        assert "matched by name" not in caplog.text and "same columns" not in caplog.text
+
+
+def tombstones(database):
+    exchange = database.engine.exchange
+    return {name: exchange.tombstones(name) for name in exchange.distributed_tables()}
+
+
+REPLACE_NOTE = "ALTER TABLE {0} DROP note; ALTER TABLE {0} ADD note text"
+
+
+@pytest.mark.parametrize("level", [2, 3])
+def test_a_replay_does_not_apply_ddl_to_rows_that_were_written_after_it(cluster, level):
+    cluster.limit_level(level)
+    run(cluster.origin, REPLACE_NOTE.format("scratch"))
+    cluster.away.execute("INSERT INTO scratch VALUES (1, 'later')")
+    cluster.leave()
+    cluster.come_back(cluster.initial)
+    assert cluster.away.execute("TABLE scratch").fetchall() == [(1, "later")]
+
+
+def test_an_exchange_does_not_bring_back_dropped_values(cluster):
+    def ship():
+        target = cluster.witness.engine.exchange
+        shipments = list(cluster.absent.engine.exchange.read_changes(target.vectors(["d"])))
+        run_steps(target.prepare("exchange", [(2, shipments)]))
+        run_steps(target.finish("exchange", True))
+
+    cluster.away.execute("INSERT INTO d VALUES (1, 'dropped')")
+    ship()
+    cluster.leave()
+    run(cluster.away, "INSERT INTO d VALUES (2, 'dropped'); DELETE FROM d WHERE id = 1")
+    run(cluster.origin, REPLACE_NOTE.format("d"))
+    with pytest.raises(exdb.ConflictError):
+        ship()
+    cluster.come_back()
+    ship()
+    assert cluster.present.execute("TABLE d").fetchall() == [(2, None)]
+
+
+def test_a_prepared_exchange_is_converted(cluster):
+    cluster.present.execute("INSERT INTO d VALUES (1, 'renamed')")
+    target = cluster.absent.engine.exchange
+    run_steps(target.prepare("exchange", [(1, list(cluster.witness.engine.exchange.read_changes({"d": {}})))]))
+    cluster.leave()
+    run(cluster.origin, "ALTER TABLE d RENAME note TO old; ALTER TABLE d ADD note text")
+    cluster.come_back()
+    run_steps(target.finish("exchange", True))
+    assert cluster.away.execute("TABLE d").fetchall() == [(1, "renamed", None)]
+
+
+def commit_in_doubt(cluster, script):
+    """The others commit a transaction of the absent node. Returns the function that tells it the outcome."""
+    run(cluster.away, f"BEGIN; INSERT INTO t (id) VALUES (1); {script}")
+    cluster.leave()
+    cluster.log.lose_answer = True
+    with pytest.raises(exdb.CommitOutcomeUnknownError):
+        cluster.away.execute("COMMIT")
+    return lambda: cluster.away.execute("INSERT INTO t (id) VALUES (2)")
+
+
+@pytest.mark.parametrize("replays", [False, True])
+@pytest.mark.parametrize(
+    "own_ddl",
+    ["SELECT 1", REPLACE_NOTE.format("own"), "DROP TABLE own; CREATE LOCAL TABLE own (id integer, note text)"],
+)
+def test_writes_of_a_commit_in_doubt_are_converted(cluster, own_ddl, replays):
+    cluster.origin.execute("CREATE LOCAL TABLE own (id integer PRIMARY KEY, note text)")
+    resolve = commit_in_doubt(cluster, f"{own_ddl}; INSERT INTO own VALUES (1, 'mine')")
+    run(cluster.origin, "ALTER TABLE own RENAME note TO old; ALTER TABLE own ADD note text DEFAULT 'first'")
+    run(cluster.origin, "ALTER TABLE own ALTER note DROP DEFAULT; ALTER TABLE own RENAME TO moved")
+    cluster.origin.execute("CREATE LOCAL TABLE own (id integer, note text)")
+    cluster.come_back(cluster.initial if replays else cluster.snapshot())
+    resolve()
+    assert cluster.away.execute("TABLE moved").fetchall() == [(1, "mine", "first")]
+    assert cluster.away.execute("TABLE own").fetchall() == []
+    assert not cluster.saved()
+
+
+def test_writes_of_a_commit_in_doubt_that_fit_no_table_are_saved(cluster):
+    cluster.limit_level(2)
+    resolve = commit_in_doubt(cluster, "INSERT INTO scratch VALUES (1, 'mine')")
+    cluster.origin.execute("ALTER TABLE scratch RENAME note TO old")
+    cluster.come_back()
+    resolve()
+    assert "'mine'" in cluster.saved()
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+@pytest.mark.parametrize(
+    ("action", "rows", "report"),
+    [
+        ("ADD n integer DEFAULT 5", [(1, "mine", 5)], "matched by name"),
+        ("RENAME note TO old", [], "cannot be converted"),
+        ("DROP note, ADD note text", [(1, "mine")], "same columns"),
+    ],
+)
+def test_ddl_below_level_3_is_reported(cluster, caplog, action, rows, report, is_upgraded):
+    cluster.limit_level(2)
+    cluster.away.execute("INSERT INTO scratch VALUES (1, 'mine')")
+    cluster.leave()
+    cluster.origin.execute(f"ALTER TABLE scratch {action}")
+    assert not any(b"layouts" in chunk for chunk in cluster.snapshot()[1])
+    if is_upgraded:
+        cluster.limit_level(3)
+        cluster.origin.execute("CREATE INDEX ON scratch (id)")
+    cluster.come_back()
+    assert cluster.away.execute("TABLE scratch").fetchall() == rows
+    assert report in caplog.text
+    assert ("'mine'" in cluster.saved()) == (rows != [(1, "mine")])
+
+
+def test_tables_from_before_level_3_are_converted_exactly(cluster, caplog):
+    cluster.limit_level(2)
+    cluster.origin.execute("ALTER TABLE scratch ADD n integer")
+    cluster.away.execute("INSERT INTO scratch VALUES (1, 'mine', 2)")
+    cluster.leave()
+    cluster.limit_level(3)
+    run(cluster.origin, REPLACE_NOTE.format("scratch"))
+    cluster.come_back()
+    assert cluster.away.execute("TABLE scratch").fetchall() == [(1, 2, None)]
+    assert not caplog.text
+
+
+def test_rows_that_cannot_be_saved_stay(cluster):
+    cluster.away.execute("INSERT INTO scratch VALUES (1, 'mine')")
+    cluster.leave()
+    run(cluster.origin, "DROP TABLE scratch; CREATE LOCAL TABLE scratch (id integer PRIMARY KEY, note text)")
+    cluster.folder.rmdir()
+    cluster.folder.touch()
+    with pytest.raises(exdb.OperationalError, match="cannot be saved"):
+        cluster.come_back()
+    assert cluster.away.execute("TABLE scratch").fetchall() == [(1, "mine")]
+    cluster.folder.unlink()
+    cluster.come_back()
+    assert cluster.away.execute("TABLE scratch").fetchall() == []
+    assert "'mine'" in cluster.saved()
