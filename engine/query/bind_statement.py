@@ -14,9 +14,10 @@ from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.binder.with_clause import CommonTables
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
-from exdbsql.engine.query.ir.statements import BoundStatement, Change, Merge, Update
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
 from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated
 from exdbsql.engine.query.rules import optimise
+from exdbsql.engine.query.rules.lock_check import keeping_locks
 from exdbsql.engine.query.rules.unused_outputs import without_unused_outputs
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -39,7 +40,7 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
         optimised = optimise(without_unused_outputs(plan) if context.has_queries_in_from else plan, statistics)
         if context.variables is not None and context.variables.variables.row_limit:
             optimised = without_needless_limit(optimised, database)
-        bound = BoundStatement("select", query=optimised, columns=output_columns(plan))
+        bound = BoundStatement("select", query=keeping_locks(plan, optimised), columns=output_columns(plan))
     else:
         bound = _with_changes(tree, context, statistics)
     if context.variables is not None and context.variables.variables.reads_statement_start:
@@ -103,17 +104,32 @@ def _change(node: syntax.Change, queries: QueryBinder) -> Change:
 
 
 def _optimised(change: Change, statistics: DatabaseStatistics) -> Change:
+    stream = OneRow() if isinstance(change, Insert) else change.source
+
+    def condition(expr: Expr | None) -> Expr | None:
+        return expr and planned((expr,))[0]
+
     def planned(exprs: tuple[Expr, ...]) -> tuple[Expr, ...]:
         """Optimize the subqueries of expressions that are evaluated for each row of the source."""
         if not any(isinstance(part, Plan) for part in walk(exprs)):
             return exprs
         columns = tuple(OutputColumn("value", expr.type, expr.nullable) for expr in exprs)
-        project = optimise(Project(change.source, exprs, columns, len(exprs)), statistics)
+        project = optimise(Project(stream, exprs, columns, len(exprs)), statistics)
         assert isinstance(project, Project)
         return project.exprs
 
     if isinstance(change, Update):
         change = replace(change, new_row=planned(change.new_row))
     elif isinstance(change, Merge):
-        change = replace(change, whens=tuple(replace(when, row=planned(when.row)) for when in change.whens))
+        whens = (replace(when, condition=condition(when.condition), row=planned(when.row)) for when in change.whens)
+        change = replace(change, whens=tuple(whens))
+    elif isinstance(change, Insert):
+        if (conflict := change.conflict) and conflict.new_row:
+            conflict = replace(conflict, new_row=planned(conflict.new_row), condition=condition(conflict.condition))
+        source = change.source
+        if isinstance(source, Project):
+            source = keeping_locks(source, without_unused_outputs(source))
+        change = replace(change, source=source, conflict=conflict)
+    if change.returning is not None:
+        change = replace(change, returning=replace(change.returning, exprs=planned(change.returning.exprs)))
     return replace(change, source=optimise(change.source, statistics))

@@ -138,10 +138,14 @@ class _Printer:
     def _onto_child(self, plan: Project | Cut | Filter) -> list[str]:
         """A node that PostgreSQL has as a part of the one below."""
         lines = self.tree(plan.child)
-        extra = [f"  Filter: {_all(plan.conditions)}"] if isinstance(plan, Filter) else []
+        extra = []
+        if isinstance(plan, Filter):
+            extra.append(f"  {'One-Time ' * plan.is_one_time}Filter: {_all(plan.conditions)}")
         for inner in _subplans(plan, [plan.child]):
             extra += ["  SubPlan", *_below(self.tree(inner), 2)]
-        details = next((i for i, line in enumerate(lines[1:], 1) if line.lstrip().startswith("->")), len(lines))
+        details = next(
+            (i for i, line in enumerate(lines[1:], 1) if line.lstrip().startswith(("->", "SubPlan"))), len(lines)
+        )
         return [*lines[:details], *extra, *lines[details:]]
 
     def _node(self, plan: Plan) -> tuple[str, list[str], list[Plan]]:

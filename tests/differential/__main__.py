@@ -4,6 +4,7 @@ python -m tests.differential SEED           run one seed
 python -m tests.differential FIRST LAST     run these, and say which disagree
 """
 
+import os
 import sys
 import time
 from collections import Counter
@@ -12,9 +13,11 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parent))
 
 from sqlgen.pairs import Disagreement
-from sqlgen.runs import run_changes, run_indexed, run_queries
+from sqlgen.runs import run_changes, run_effects, run_indexed, run_queries
 
-QUERIES, CHANGES, INDEXED = 120, 40, 200
+RUNS = {run_queries: 120, run_changes: 40, run_indexed: 200}
+if os.environ.get("EXDBSQL_POSTGRESQL"):
+    RUNS[run_effects] = 100
 
 
 def main(arguments: list[str]) -> int:
@@ -26,7 +29,7 @@ def main(arguments: list[str]) -> int:
     skipped: Counter[str] = Counter()
     wrong = 0
     for seed in range(int(arguments[0]), int(arguments[-1]) + 1):
-        for run, count in ((run_queries, QUERIES), (run_changes, CHANGES), (run_indexed, INDEXED)):
+        for run, count in RUNS.items():
             try:
                 skipped += run(seed, count)
             except Disagreement as found:

@@ -152,7 +152,7 @@ def _assigned_values(binder: ExpressionBinder, node: syntax.Assignment, table: T
             Value(value, None if isinstance(value, syntax.Default) else records.value_for(binder, value, types[0]))
         ]
     elif isinstance(value, syntax.Subquery):
-        values = [Value(value, expr) for expr in rows.values(binder, value, count)]
+        values = [Value(value, expr) for expr in rows.assigned_values(binder, value, count)]
     else:
         message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression"
         raise binder.context.error(value, message, sqlstate.FEATURE_NOT_SUPPORTED)

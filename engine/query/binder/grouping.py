@@ -14,6 +14,7 @@ from typing import TypeGuard, TypeVar
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import AggregateCall, rewrite, used_rels
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.grouping_sets import with_nulls
 from exdbsql.engine.query.semantics.scope import Scope
@@ -33,6 +34,7 @@ class Grouping:
 
     Attributes:
         partial_keys: the positions of the keys that are missing from a grouping set other than the empty one.
+        in_sort_keys: ORDER BY or DISTINCT ON is being bound. Elsewhere, equal volatile aggregates stay separate.
     """
 
     context: StatementContext
@@ -43,15 +45,19 @@ class Grouping:
     mask_used: bool = False
     nullable_keys: bool = False
     partial_keys: Collection[int] = ()
+    in_sort_keys: bool = False
 
     def add(self, node: syntax.Call, call: AggregateCall) -> Expr:
         """The column for one aggregate call."""
         if self.rel in used_rels(call):
             raise self.context.error(node, "aggregate function calls cannot be nested", sqlstate.GROUPING_ERROR)
-        if call not in self.calls:
+        if call in self.calls and (self.in_sort_keys or not differs_per_call(call)):
+            at = self.calls.index(call)
+        else:
+            at = len(self.calls)
             self.calls.append(call)
         nullable = call.name not in ("count", "regr_count")
-        return Column(call.type, nullable, self.rel, _KEY_PLACE + self.calls.index(call), call.name)
+        return Column(call.type, nullable, self.rel, _KEY_PLACE + at, call.name)
 
     def grouping_mask(self, node: syntax.Call, binder: ExpressionBinder) -> Expr:
         """Bind ``GROUPING(a, b)``: a bit mask of the ungrouped keys. The last argument is the lowest bit."""

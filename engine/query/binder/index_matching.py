@@ -50,6 +50,7 @@ from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values import date_style
+from exdbsql.schema.values.identity import identical
 from exdbsql.schema.values.session_zone import in_utc
 
 REL: Final = 1
@@ -158,7 +159,7 @@ class Matcher:
             if not isinstance(other, (Param, Const)) or mine.type != other.type:
                 return False
             value = self._value(mine, decisive=True)
-            return value is not _UNKNOWN and _equal(value, _value(other, context))
+            return value is not _UNKNOWN and identical(value, _value(other, context))
         if isinstance(mine, Column):
             return isinstance(other, Column) and (mine.rel, mine.index) == (self.rel, other.index)
         if isinstance(mine, tuple):

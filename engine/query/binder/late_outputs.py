@@ -13,14 +13,14 @@ from dataclasses import replace
 from exdbsql.engine.query.binder.set_returning import SetCalls
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Derived, OutputColumn, Plan, Project, provided_rels, rewrite
-from exdbsql.engine.query.ir.volatility import differs_per_call
+from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.semantics.outputs import Output
 
 
 def has_late_outputs(outputs: Sequence[Output], keys: Sequence[int], sets: SetCalls) -> bool:
     """Whether the outputs other than those at the positions `keys` call such a function."""
     others = tuple(output.expr for at, output in enumerate(outputs) if at not in keys)
-    return bool(sets.used_in(others)) or differs_per_call(others)
+    return bool(sets.used_in(others)) or has_effects(others)
 
 
 class SortInput:

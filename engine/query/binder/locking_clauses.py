@@ -251,10 +251,10 @@ def with_row_ids(plan: Plan, locks: tuple[RowLock, ...], context: StatementConte
 
 
 def with_locks(plan: Plan, locks: tuple[RowLock, ...]) -> Plan:
-    """Lock the result rows of a plan. With SKIP LOCKED, its LIMIT and OFFSET count only the rows that were locked."""
-    if any(lock.skips for lock in locks):
-        if isinstance(plan, LimitWithTies):
-            raise NotSupportedError("SKIP LOCKED and WITH TIES options cannot be used together")
-        if isinstance(plan, Limit):
-            return replace(plan, locks=locks)
+    """Lock the result rows of a plan, and those that OFFSET skips. With SKIP LOCKED, only locked rows count."""
+    skips = any(lock.skips for lock in locks)
+    if skips and isinstance(plan, LimitWithTies):
+        raise NotSupportedError("SKIP LOCKED and WITH TIES options cannot be used together")
+    if isinstance(plan, Limit) and (skips or plan.offset is not None):
+        return replace(plan, locks=locks)
     return Limit(plan, None, None, locks)

@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.ir.plan import OrderColumn, OutputColumn
+from exdbsql.engine.query.ir.expressions import Const, Expr, Param
+from exdbsql.engine.query.ir.plan import OrderColumn, OutputColumn, rewrite
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import Output
@@ -71,10 +73,22 @@ class OrderBinder:
         if expr.type is None:
             expr = operators.resolved(self.context, node, expr, TEXT)
         for i, output in enumerate(outputs):
-            if output.expr == expr:
+            if output.expr == expr or self._is_same_call(output.expr, expr):
                 return i
         outputs.append(Output("order", expr, node, hidden=True))
         return len(outputs) - 1
+
+    def _is_same_call(self, output: Expr, key: Expr) -> bool:
+        """Whether two volatile expressions are written alike. The plan then depends on their literals."""
+        context = self.context
+
+        def pinned(part: Expr) -> Expr | None:
+            if not isinstance(part, Param) or part.slot >= len(context.literals):
+                return None
+            context.slots[part.slot].pinned = True
+            return Const(part.type, False, context.literals[part.slot].value)
+
+        return differs_per_call(key) and differs_per_call(output) and rewrite(output, pinned) == rewrite(key, pinned)
 
 
 def position(context: StatementContext, node: syntax.Expression, width: int, clause: str) -> int | None:

@@ -22,10 +22,11 @@ from exdbsql.engine.query.ir.expressions import (
     conjunction,
     true,
 )
-from exdbsql.engine.query.ir.plan import Plan, output_columns
+from exdbsql.engine.query.ir.plan import Plan, output_columns, rewrite
+from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.library.row_order import ordered_as
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.single_evaluation import all_evaluated_once, may_be_repeated
+from exdbsql.engine.query.semantics.single_evaluation import all_evaluated_once, evaluated_once, may_be_repeated
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
@@ -57,12 +58,19 @@ def values(binder: ExpressionBinder, node: syntax.Expression, width: int | None)
     return _of_subquery(binder, node, binder.query(node.query), width)
 
 
-def _of_subquery(binder: ExpressionBinder, node: syntax.Expression, plan: Plan, width: int | None) -> list[Expr]:
+def assigned_values(binder: ExpressionBinder, node: syntax.Subquery, width: int) -> list[Expr]:
+    """The values of ``SET (a, b) = (SELECT ...)``, which share one run of the subquery."""
+    return _of_subquery(binder, node, binder.query(node.query), width, binder.context.new_rel())
+
+
+def _of_subquery(
+    binder: ExpressionBinder, node: syntax.Expression, plan: Plan, width: int | None, assignment: int | None = None
+) -> list[Expr]:
     columns = output_columns(plan)
     if width is not None and len(columns) != width:
         many = "many" if len(columns) > width else "few"
         raise binder.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
-    row = RowSubquery(TEXT, True, plan)
+    row = RowSubquery(TEXT, True, plan, assignment)
     return [Call(c.type or TEXT, True, c.name, f"{{0}}[{i}]", (row,)) for i, c in enumerate(columns)]
 
 
@@ -78,8 +86,17 @@ def comparison(binder: ExpressionBinder, node: syntax.Operator, op: str) -> Expr
         has_whole_row = any(whole_rows.source_of(binder, side) for side in (node.left, node.right))
         if not has_whole_row:
             check_widths(binder, node, left, right)
-            return compared(binder, node, op, left, right)
-    return compared_as_records(binder, node, op, sides)
+            return _with_one_run(compared(binder, node, op, left, right), sides)
+    return _with_one_run(compared_as_records(binder, node, op, sides), sides)
+
+
+def _with_one_run(test: Expr, sides: list[list[Expr] | Expr]) -> Expr:
+    """A comparison whose row subquery runs once, although each of its fields refers to it."""
+    match sides:
+        case [_, [Call(args=(RowSubquery() as row,)), *_]] | [[Call(args=(RowSubquery() as row,)), *_], _]:
+            if not gives_the_same(row):
+                return evaluated_once(row, lambda same: rewrite(test, lambda part: same if part is row else None))
+    return test
 
 
 @overridable
@@ -176,10 +193,10 @@ def compared(binder: ExpressionBinder, node: syntax.Expression, op: str, left: l
 def _compared_once(
     binder: ExpressionBinder, node: syntax.Expression, op: str, left: list[Expr], right: list[Expr]
 ) -> Expr:
-    """An ordering of rows with values that may not stand in it twice."""
+    """An ordering of rows with values that must not be repeated. No pair after the deciding one is computed."""
     pairs = [operators.comparable(binder.context, node, op, a, b) for a, b in zip(left, right, strict=True)]
     args = tuple(value for pair in pairs for value in pair)
-    tested = ", ".join(f"({{{2 * i}}}, {{{2 * i + 1}}})" for i in range(len(pairs)))
+    tested = "".join(f"lambda: ({{{2 * i}}}, {{{2 * i + 1}}}), " for i in range(len(pairs)))
     template = f"ordered_as({op!r}, ({tested}))"
     nullable = any(a.nullable for a in args)
     return Call(BOOLEAN, nullable, op, template, args, strict=False, names=(("ordered_as", ordered_as),))

@@ -21,6 +21,7 @@ from exdbsql.engine.query.binder.locking_clauses import InheritedClause, Locking
 from exdbsql.engine.query.binder.order_by import OrderBinder
 from exdbsql.engine.query.binder.select_list import bind_targets
 from exdbsql.engine.query.binder.set_returning import SetCalls
+from exdbsql.engine.query.binder.volatile_inputs import with_volatile_inputs
 from exdbsql.engine.query.binder.windows import WindowCalls
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Cut, Distinct, Filter, OrderColumn, OutputColumn, Plan, Project, Sort, Window
@@ -77,7 +78,7 @@ class SelectBinder:
         having = None
         if node.having is not None:
             having = ExpressionBinder(context, scope, self._queries, "HAVING", grouping).condition(node.having)
-        ordering = OrderBinder(context)
+        ordering, grouping.in_sort_keys = OrderBinder(context), True
         order = ordering.over_outputs(node.order, binder, outputs)
         distinct_on = [ordering.place(key, binder, outputs, "DISTINCT ON") for key in node.distinct_on]
         windows.check(binder)
@@ -114,7 +115,7 @@ class SelectBinder:
         having = grouping.over_groups(node.having, having)
         calls = grouping.over_groups(node, tuple(windows.calls))
         later = {at: grouping.over_groups(node, sets.calls[at]) for at in sets.used_in(exprs)}
-        plan = keys.groups(plan)
+        plan = with_volatile_inputs(keys.groups(plan), self._context)
         for output, expr in zip(outputs, exprs, strict=True):
             output.expr = grouping.numbered(expr)
         windows.calls = list(grouping.numbered(calls))

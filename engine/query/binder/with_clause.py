@@ -1,7 +1,7 @@
 """Binds common table expressions (CTEs), including recursive, correlated and data-modifying ones.
 
-A CTE is computed once, with or without MATERIALIZED. An unreferenced CTE is computed only if it modifies data. SEARCH,
-CYCLE and mutual recursion are not supported.
+A CTE is computed once, with or without MATERIALIZED. An unread CTE is computed only if it modifies data. SEARCH, CYCLE
+and mutual recursion are not supported.
 """
 
 from __future__ import annotations

@@ -11,9 +11,11 @@ from collections.abc import Sequence
 
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_column, is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import (
+    CteScan,
     Plan,
     PointAccess,
     Scan,
@@ -56,6 +58,11 @@ def is_one_row(source: Plan) -> bool:
     return isinstance(source, Values) and len(source.rows) == 1
 
 
+def reads_tables(clauses: object) -> bool:
+    """Whether parts of a change read a table, directly or through a common table."""
+    return any(isinstance(node, (Scan, CteScan)) for node in walk(as_tuple(clauses)))
+
+
 class ChangeCompiler:
     """Compiles one statement that changes a table."""
 
@@ -75,25 +82,27 @@ class ChangeCompiler:
         self._bound = bound
         self.is_only_change = len(bound.changes) == 1
         only = None if bound.tables else bound.change
-        if only is not None and only.returning and any(isinstance(part, Scan) for part in walk(only.returning.exprs)):
+        if only is not None and reads_tables(only.returning):
             only = None  # RETURNING must read the tables before the write.
         if isinstance(only, Insert) and is_one_row(only.source):
             return self._insert_row(only)
         if isinstance(only, (Update, Delete)) and is_by_key(only.source):
             return self._change_row(only)
+        if any(isinstance(change, Insert) and reads_tables(change.conflict) for change in bound.changes):
+            use_statement_reads(self.module, bound)  # ON CONFLICT runs between the writes.
         for number, part in bound.tables:
             if isinstance(part, Plan):
-                self.frame.add(f"{self.module.common_table(number)} = {self.rows.iterators.spool(part, self.frame)}")
+                self.rows.define_common_table(number, part)
             else:
                 result = self._change(part)
                 if part.returning is not None:
-                    self.frame.add(f"{self.module.common_table(number)} = {result}")
+                    self.module.common_tables[number] = self.frame.assign(f"cte_{number}", result)
         if bound.change is not None:
             result = self._change(bound.change)
         else:
             assert bound.query is not None
             result = self.rows.rows(bound.query, self.frame)
-        if bound.tables:
+        if only is None:
             result = self.frame.assign("result", result)
         self.frame.lines += self.writes
         self.frame.add("txn.end_statement()")
@@ -157,7 +166,7 @@ class ChangeCompiler:
         self, row: CheckedRow, values: Sequence[Expr], frame: Frame, assigned: frozenset[int] | None = None
     ) -> list[str]:
         """Lines that compute and test the row called ``row``."""
-        lines = [f"row = {self.rows.tuple_of(values, frame)}"]
+        lines = [f"row = {self.rows.new_row(values, frame)}"]
         if row.generated:
             lines.append(f"row = {self.completed(row)}")
         return lines + self.row_tests(row, [value.nullable for value in values], assigned)
@@ -234,7 +243,7 @@ class ChangeCompiler:
     def _update(self, change: Update) -> str:
         store = self.module.store(change.row.table.name)
         clauses = self.rows.streams.stream(change.source, self.frame)
-        new_row = self.rows.tuple_of(change.new_row, self.frame)
+        new_row = self.rows.new_row(change.new_row, self.frame)
         others = self._others(change.row, change.returning)
         if others:
             return self._update_with_others(change, store, clauses, new_row, others)
@@ -361,7 +370,7 @@ class ChangeCompiler:
 
     def _when(self, when: MergeWhen, key: str, body: Frame) -> None:
         compiler = self.rows.streams.expressions(body)
-        row = self.rows.tuple_of(when.row, body) if when.row else "None"
+        row = self.rows.new_row(when.row, body) if when.row else "None"
         value = "None" if when.action == "nothing" else f"({self.module.constant(when.action)}, {key}, {row})"
         if when.condition is None:
             body.add(f"    return {value}")
@@ -463,5 +472,7 @@ def _is_used_elsewhere(change: Insert, bound: BoundStatement) -> bool:
     """Whether a statement has another change, or may read the table of `change` after its conflicts are found."""
     if len(bound.changes) > 1:
         return True
-    later = (change.returning,) if change is bound.change else (bound.query, bound.tables)
+    if change is bound.change and not reads_tables(change.returning):
+        return False
+    later = change.returning, bound.query, bound.tables
     return any(isinstance(node, Scan) and node.table == change.row.table.name for node in walk(as_tuple(later)))

@@ -17,6 +17,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen import constants, deep, routine_calls
+from exdbsql.engine.query.codegen.deferral import computed_once
 from exdbsql.engine.query.codegen.fusion import fused, fused_equality
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.functions import missing_years
@@ -126,7 +127,7 @@ class ExpressionCompiler:
             case ScalarSubquery():
                 return self.subqueries.scalar(expr, self.frame)
             case RowSubquery():
-                return self.subqueries.call(expr.plan, self.frame, "row_query", "scalar_row({0})")
+                return self.subqueries.row(expr, self.frame)
         return self._boolean(expr)
 
     def _boolean(self, expr: Expr) -> str:
@@ -271,6 +272,7 @@ class ExpressionCompiler:
         if matches is None:
             escape = self.module.constant(_ESCAPE)
             made = f"like_matcher({self.value(pattern)}, {escape}, {expr.name == 'ILIKE'})"
+            made = f"tried(lambda: {made})[1] or (lambda text: {made}(text))"  # A bad pattern fails when it is used.
             matches = self.module.hoisted[key] = self.module.root.assign("matches", made)
         if not text.nullable:
             return f"{matches}({self.value(text)})"
@@ -447,11 +449,14 @@ class ExpressionCompiler:
         return f"*[{item} for {frame.accumulator} in {values}]"
 
     def _array_set(self, expr: InArray) -> str:
-        """The values of an array, in a set made once before the loops."""
+        """The values of an array, in a set that is made once."""
         name = self.module.hoisted.get(expr.array)
         if name is None:
-            name = self.module.root.assign("values", f"array_values({self.value(expr.array)})")
-            self.module.hoisted[expr.array] = name
+
+            def values(frame: Frame) -> str:
+                return f"array_values({ExpressionCompiler(frame, self.subqueries).value(expr.array)})"
+
+            name = self.module.hoisted[expr.array] = computed_once(self.module, expr.array, "values", values)
         return name
 
     def listed(self, condition: Expr) -> str:

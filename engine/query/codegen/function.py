@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextvars import Context, copy_context
 from decimal import getcontext, setcontext
 from functools import partial
+from itertools import chain
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -36,7 +37,7 @@ class CompiledFunction:
 
 def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunction:
     """Generate and compile the function of a bound statement."""
-    module = Module(database, folds=True)
+    module = Module(database, folds=True, defers=True)
     module.pipelined.analyse(bound)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     calls_volatile = any(routine.volatility == "volatile" for routine in routines)
@@ -63,7 +64,7 @@ def compile_stream(bound: BoundStatement, database: Catalog) -> Callable[[Any, t
     The caller must read the iterator `with_exact_numerics`.
     """
     assert bound.query is not None
-    module = Module(database, folds=True)
+    module = Module(database, folds=True, defers=True)
     module.pipelined.analyse(bound)
     if not module.pipelined.stream(bound.query):
         return None
@@ -111,7 +112,7 @@ def compile_function(module: Module, arguments: Sequence[str], result: str) -> C
 
 
 def _body(module: Module, result: str) -> list[str]:
-    return [*clock_lines(module), *module.root.lines, f"return {result}"]
+    return [*clock_lines(module), *chain.from_iterable(module.deferred), *module.root.lines, f"return {result}"]
 
 
 def clock_lines(module: Module) -> list[str]:

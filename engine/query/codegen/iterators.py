@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from itertools import chain
+from collections.abc import Sequence
+from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.codegen.deferral import as_root
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.ir.plan import Cut, Distinct, Limit, Plan, Project, Recursive, SetOperation, With
-from exdbsql.engine.query.runtime.pipelines import Spool, distinct_rows
+from exdbsql.engine.query.ir.plan import Cut, Distinct, Limit, Plan, Project, Recursive, SetOperation, Values, With
+from exdbsql.engine.query.runtime.pipelines import Spool, distinct_rows, in_turn
 from exdbsql.schema.base.recursion import recursive
 
 if TYPE_CHECKING:
@@ -34,13 +36,11 @@ class IteratorCompiler:
             case Distinct():
                 return self._distinct(self.iterator(plan.child, frame))
             case Limit():
-                offset, stop = self.rows.bounds(plan, frame)
-                if isinstance(plan.child, Project) and plan.limit is not None:
-                    self.rows.streams.scans.push_limit(plan.child.child, stop)
-                return f"islice({self.iterator(plan.child, frame)}, {offset}, {stop})"
+                return self.rows.limited(plan, frame, self._first_rows)
+            case Values():
+                return self.each_value(plan, frame)
             case SetOperation():
-                parts = ", ".join(self._named(part, frame) for part in united(plan))
-                rows = f"{self.module.bind('chain', chain)}({parts})"
+                rows = self.in_turn(united(plan), frame)
                 return rows if plan.every else self._distinct(rows)
             case With():
                 self.rows.define_common_tables(plan, frame)
@@ -53,6 +53,27 @@ class IteratorCompiler:
         """Source of rows that can be read repeatedly: a `Spool` if the node is pipelined, else a list."""
         rows = self.iterator(plan, frame)
         return f"{self.module.bind('Spool', Spool)}({rows})" if plan in self.module.pipelined else rows
+
+    def in_turn(self, queries: Sequence[Plan], frame: Frame) -> str:
+        """Source of an iterator over the rows of queries, each of which starts when its first row is read."""
+        names = []
+        for query in queries:
+            names.append(self.module.name("part"))
+            body = Frame(self.module, [], dict(frame.env))
+            with as_root(body) if frame.lines is self.module.root.lines else nullcontext():
+                rows = self.iterator(query, body)
+            frame.define(names[-1], [], body, rows)
+        return f"{self.module.bind('in_turn', in_turn)}({', '.join(names)})"
+
+    def each_value(self, plan: Values, frame: Frame) -> str:
+        """Source of an iterator that computes each row of VALUES when it is read."""
+        rows = ", ".join(f"lambda: {self.rows.tuple_of(row, frame)}" for row in plan.rows)
+        return f"(row() for row in {frame.assign('values', f'[{rows}]')})"
+
+    def _first_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
+        if isinstance(plan.child, Project) and plan.limit is not None:
+            self.rows.streams.scans.push_limit(plan.child.child, stop)
+        return f"islice({self.iterator(plan.child, frame)}, {offset}, {stop})"
 
     def _named(self, plan: Plan, frame: Frame) -> str:
         return frame.assign("part", self.iterator(plan, frame))

@@ -48,6 +48,8 @@ def _outer_columns(plan: Plan) -> list[Column]:
     outer = used_rels(plan)
     found = dict.fromkeys(item for item in walk(plan) if isinstance(item, Column) and item.rel in outer)
     columns = sorted(found, key=lambda c: (c.rel, c.index))
+    if outer - {column.rel for column in columns}:  # The rows of a correlated common table are no key.
+        return []
     if len(columns) > _MOST_COLUMNS or any(c.type is None or c.type.name not in _PLAIN for c in columns):
         return []
     return columns

@@ -27,6 +27,9 @@ class Module(Namespace):
         clocks: the times that it uses: variables of :class:`~exdbsql.engine.query.ir.expressions.Clock`.
         numeric: whether it does arithmetic on numerics.
         folds: whether it may compute constants before its loops.
+        defers: whether work waits for its first use (`deferral`).
+        deferred: the definitions of that work, which precede the lines of the root.
+        common_tables: the source of the rows of each uncorrelated common table expression.
         scanned: the tables of relations, as far as they are compiled.
         pipelined: the plan nodes that produce their rows on demand.
         reader: the variable through which it reads tables.
@@ -38,6 +41,9 @@ class Module(Namespace):
     clocks: set[str] = field(default_factory=set)
     numeric: bool = False
     folds: bool = False
+    defers: bool = False
+    deferred: list[list[str]] = field(default_factory=list)
+    common_tables: dict[int, str] = field(default_factory=dict)
     hoisted: dict[Any, str] = field(default_factory=dict)
     scanned: dict[int, str] = field(default_factory=dict)
     pipelined: Pipelining = field(default_factory=Pipelining)
@@ -58,10 +64,6 @@ class Module(Namespace):
         """The variable of a parameter."""
         self.slots.add(number)
         return f"p{number}"
-
-    def common_table(self, number: int) -> str:
-        """The variable of the rows of a common table expression."""
-        return self.name_for(("cte", number), f"cte_{number}")
 
     def store(self, table: str) -> str:
         """The global name of a table."""

@@ -5,13 +5,12 @@ A routine is looked up when a run first calls it. A routine that is never called
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Param
-from exdbsql.engine.query.ir.plan import AggregateCall, Plan, Scan, walk
+from exdbsql.engine.query.ir.plan import AggregateCall, Scan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import evaluated_parts, is_volatile
 from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate, kept
@@ -49,24 +48,6 @@ def call_code(compiler: ExpressionCompiler, call: Call) -> str:
     if result is None:
         result = module.hoisted["result", call] = module.root.assign("result", "[]")
     return f"({result}[0] if {result} else {module.bind('kept', kept)}({result}, {code}))"
-
-
-def on_first_use(module: Module, plan: Plan, wish: str, code: Callable[[Frame], str]) -> str:
-    """Source of a value that depends on no row. It is computed when it is first needed, and then kept.
-
-    Other such values are computed before the loops. A routine must not run for a branch that is not taken.
-    """
-    key = ("on first use", id(plan), wish)
-    if key not in module.hoisted:
-        body, name, result = Frame(module), module.name(wish), module.root.assign("result", "[]")
-        root, hoisted = module.root, module.hoisted
-        module.root, module.hoisted = body, dict(hoisted)  # The function also computes what its own loops need.
-        value = code(body)
-        module.root, module.hoisted = root, hoisted
-        root.define(name, [], body, f"{module.bind('kept', kept)}({result}, {value})")
-        module.hoisted[key] = f"({result}[0] if {result} else {name}())"
-        module.bind("plan", plan)  # Its id must stay taken.
-    return module.hoisted[key]
 
 
 def aggregate_function(compiler: ExpressionCompiler, call: AggregateCall) -> str:

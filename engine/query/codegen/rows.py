@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import partial
 from itertools import count
 
 from exdbsql.engine.query.codegen.aggregates import AggregateCompiler
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, bare_columns, column_lists, column_scan
+from exdbsql.engine.query.codegen.deferral import must_wait, on_first_use, only_if
 from exdbsql.engine.query.codegen.iterators import IteratorCompiler, united
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.sequence_calls import batch_draw, batch_template, draws, late_draws
@@ -15,7 +18,7 @@ from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
 from exdbsql.engine.query.codegen.top_rows import top_rows
 from exdbsql.engine.query.codegen.windows import WindowColumns
 from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
-from exdbsql.engine.query.ir.expressions import Accumulator, Column, Expr
+from exdbsql.engine.query.ir.expressions import Accumulator, Column, Expr, RowSubquery
 from exdbsql.engine.query.ir.plan import (
     Cut,
     Distinct,
@@ -31,10 +34,13 @@ from exdbsql.engine.query.ir.plan import (
     Values,
     Window,
     With,
+    holds_plan,
     provided_rels,
     rewrite,
 )
-from exdbsql.engine.query.runtime.row_locks import lock_rows
+from exdbsql.engine.query.ir.volatility import has_effects
+from exdbsql.engine.query.runtime.pipelines import Spool
+from exdbsql.engine.query.runtime.row_locks import lock_each, lock_rows
 from exdbsql.schema.base.recursion import recursive
 
 
@@ -71,7 +77,7 @@ class RowsCompiler:
                     rows = frame.assign("wide_rows", rows)
                 return f"[row[:{plan.visible}] for row in {rows}]"
             case Limit():
-                return self._limit(plan, frame)
+                return self.limited(plan, frame, self._first_rows)
             case LimitWithTies():
                 return self._limit_with_ties(plan, frame)
             case SetOperation():
@@ -88,7 +94,7 @@ class RowsCompiler:
         if not isinstance(plan, Project) or not self.module.pipelined.stream(plan):
             return self.rows(plan, frame)
         clauses = self.streams.stream(plan.child, frame, once=True)
-        if clauses and (late := late_draws(plan.exprs)):
+        if clauses and (late := late_draws(plan)):
             return f"({self._drawing_last(plan, late, clauses, frame)})"
         return f"({self._element(plan, frame)} {self.streams.joined(clauses)})"
 
@@ -101,7 +107,7 @@ class RowsCompiler:
             if columns is not None:
                 return self._over_window(plan, columns, frame)
         clauses = self.streams.stream(plan.child, frame)
-        if clauses and (late := late_draws(plan.exprs)):
+        if clauses and (late := late_draws(plan)):
             return f"[{self._drawing_last(plan, late, clauses, frame)}]"
         element = self._element(plan, frame)
         if len(clauses) == 1 and clauses[0].startswith(f"for {element} in "):
@@ -165,6 +171,24 @@ class RowsCompiler:
         codes = [compiler.value(e) for e in exprs]
         return f"({', '.join(codes)}{',' if len(codes) == 1 else ''})"
 
+    def new_row(self, values: Sequence[Expr], frame: Frame) -> str:
+        """Like `tuple_of`, for the values of SET. The subquery of a column list runs first, and once."""
+        if not holds_plan(tuple(values)):
+            return self.tuple_of(values, frame)
+        queries: dict[int, RowSubquery] = {}
+
+        def as_column(part: Expr) -> Expr | None:
+            if not isinstance(part, RowSubquery) or part.assignment is None:
+                return None
+            queries[part.assignment] = part
+            return Column(part.type, True, part.assignment, 0, "row")
+
+        values = rewrite(tuple(values), as_column)
+        names = {rel: self.module.name("assigned") for rel in sorted(queries)}
+        row = self.tuple_of(values, replace(frame, env=frame.env | names))
+        runs = [f"({name} := ({self.subqueries.row(queries[rel], frame)},)) and " for rel, name in names.items()]
+        return f"({''.join(runs)}{row})"
+
     def _whole_row(self, plan: Project) -> int | None:
         rels = provided_rels(plan.child)
         if len(rels) != 1:
@@ -199,22 +223,32 @@ class RowsCompiler:
     def _count(self, count: Expr, clause: str, frame: Frame) -> str:
         return self.streams.scans.checked_count(self.streams.expressions(frame).value(count), clause)
 
-    def bounds(self, plan: Limit, frame: Frame) -> tuple[str, str]:
-        """Source of the start and the end of the slice that a limit keeps."""
+    def limited(self, plan: Limit, frame: Frame, sliced: Callable[[Limit, str, str, Frame], str]) -> str:
+        """Source of the rows of a Limit, in any form. Every Limit passes here, so that none can lose its locks.
+
+        `sliced` compiles a Limit without locks, given the source of the start and the end of its slice.
+        """
         limit, offset = "None", "None"
-        if plan.limit is not None:
-            limit = frame.assign("limit", self._count(plan.limit, "LIMIT", frame))
         if plan.offset is not None:
             offset = frame.assign("offset", self._count(plan.offset, "OFFSET", frame))
+        if plan.limit is not None:
+            limit = frame.assign("limit", self._count(plan.limit, "LIMIT", frame))
         stop = f"None if {limit} is None else {limit} + ({offset} or 0)" if plan.offset is not None else limit
-        return offset, stop
+        rows = partial(self._locked_rows if plan.locks else sliced, plan, offset, stop, frame)
+        if plan.limit is None or not (plan.locks or must_wait(self.module, plan.child)):
+            return rows()
+        with only_if(f"{limit} != 0", frame):
+            return f"({rows()} if {limit} != 0 else [])"
 
-    def _limit(self, plan: Limit, frame: Frame) -> str:
-        offset, stop = self.bounds(plan, frame)
-        if plan.locks:
-            child, bind = plan.child, self.module.bind
-            rows = self.generator(child, frame) if isinstance(child, Project) else self.iterators.iterator(child, frame)
-            return f"{bind('lock_rows', lock_rows)}(txn, {rows}, {bind('locks', plan.locks)}, {stop})[{offset}:]"
+    def _locked_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
+        child, bind = plan.child, self.module.bind
+        rows = self.generator(child, frame) if isinstance(child, Project) else self.iterators.iterator(child, frame)
+        arguments = f"txn, {rows}, {bind('locks', plan.locks)}"
+        if plan in self.module.pipelined:
+            return f"islice({bind('lock_each', lock_each)}({arguments}), {offset}, {stop})"
+        return f"{bind('lock_rows', lock_rows)}({arguments}, {stop})[{offset}:]"
+
+    def _first_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
         if isinstance(plan.child, Project):
             if plan.limit is not None and self.streams.scans.push_limit(plan.child.child, stop):
                 return self._project(plan.child, frame) + ("" if plan.offset is None else f"[{offset}:]")
@@ -227,9 +261,11 @@ class RowsCompiler:
         return f"{self.rows(plan.child, frame)}[{offset if offset != 'None' else ''}:{stop if stop != 'None' else ''}]"
 
     def _limit_with_ties(self, plan: LimitWithTies, frame: Frame) -> str:
-        limit = self._count(plan.limit, "LIMIT", frame)
-        offset = "None" if plan.offset is None else self._count(plan.offset, "OFFSET", frame)
-        return f"first_with_ties({self.rows(plan.child, frame)}, {limit}, {offset}, {plan.keys!r})"
+        offset = "None" if plan.offset is None else frame.assign("offset", self._count(plan.offset, "OFFSET", frame))
+        limit = frame.assign("limit", self._count(plan.limit, "LIMIT", frame))
+        with only_if(f"{limit} != 0", frame):
+            rows = self.rows(plan.child, frame)
+        return f"(first_with_ties({rows}, {limit}, {offset}, {plan.keys!r}) if {limit} != 0 else [])"
 
     def generator(self, plan: Project, frame: Frame) -> str:
         """Source of a generator expression over the output tuples."""
@@ -243,25 +279,32 @@ class RowsCompiler:
             parts = [self._listed(part, frame) for part in united(plan)]
             every = f"[{', '.join('*' + part for part in parts)}]"
             return every if plan.every else f"list(dict.fromkeys({every}))"
-        left, right = self.rows(plan.left, frame), self.rows(plan.right, frame)
+        left, right = self._listed(plan.left, frame), self.rows(plan.right, frame)
         function = {"INTERSECT": "intersect", "EXCEPT": "except_"}[plan.op]
         return f"{function}({left}, {right}, {plan.every})"
 
     def _listed(self, plan: Plan, frame: Frame) -> str:
         """The rows of a part of a union; of one of many, under a name."""
         rows = self.rows(plan, frame)
-        return rows if isinstance(plan, (Project, Values)) else frame.assign("part", rows)
+        return rows if isinstance(plan, (Project, Values)) and not has_effects(plan) else frame.assign("part", rows)
 
     def define_common_tables(self, plan: With, frame: Frame) -> None:
         """Add the lines that define the tables of a WITH clause."""
         rels = plan.table_rels or (None,) * len(plan.ctes)
         for (number, _, cte), rel in zip(plan.ctes, rels, strict=True):
             if rel is None:
-                self.module.root.add(
-                    f"{self.module.common_table(number)} = {self.iterators.spool(cte, self.module.root)}"
-                )
+                self.define_common_table(number, cte)
+            elif must_wait(self.module, cte):
+                self.module.pipelined.spooled.add(number)
+                rows = self.iterators.in_turn([cte], frame)
+                frame.env[rel] = frame.assign(f"table_{number}", f"{self.module.bind('Spool', Spool)}({rows})")
             else:
                 frame.env[rel] = frame.assign(f"table_{number}", self.iterators.spool(cte, frame))
+
+    def define_common_table(self, number: int, plan: Plan) -> None:
+        """Define an uncorrelated common table. It is deferred, so that every other deferred function can read it."""
+        rows = partial(self.iterators.spool, plan)
+        self.module.common_tables[number] = on_first_use(self.module, f"cte_{number}", rows)
 
     def _recursive(self, plan: Recursive, frame: Frame) -> str:
         """Lines that repeat the step over the newest rows until it gives none."""

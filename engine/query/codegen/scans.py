@@ -23,7 +23,10 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.ir.volatility import (
+    gives_the_same,
+    needs_guard,
+)
 from exdbsql.engine.query.rules.index_order import leading_scan
 from exdbsql.engine.query.runtime.scans import count_in_index, filtered, filtered_by_key, scan_lazily
 from exdbsql.engine.query.runtime.searches import Searcher
@@ -166,7 +169,7 @@ class ScanCompiler:
         rows = self.all_rows(plan.table)
         outer = [f for f in plan.filters if used_rels(f) - {plan.rel}]
         local = tuple(f for f in plan.filters if f not in outer)
-        if not outer or not local:
+        if not outer or not local or needs_guard(local):
             return rows, plan.filters
         key = ("filtered", plan.rel, local)
         if key not in self.module.hoisted:
@@ -328,7 +331,7 @@ class ScanCompiler:
     def _by_hash(self, plan: Scan, access: HashAccess, frame: Frame) -> list[str]:
         inner = Frame(self.module, [], {})
         name = self.streams.variable(plan.rel, plan.alias, inner)
-        local = [f for f in plan.filters if used_rels(f) <= {plan.rel}]
+        local = [f for f in plan.filters if used_rels(f) <= {plan.rel} and not needs_guard(f)]
         outer = [f for f in plan.filters if f not in local]
         table = self.module.name(f"hash_{plan.alias}")
         rows = self._all_keyed_rows(plan.table) if plan.keyed else self.all_rows(plan.table)

@@ -4,7 +4,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
-from exdbsql.engine.query.ir.plan import Plan, used_rels, walk
+from exdbsql.engine.query.ir.plan import Plan, Project, used_rels, walk
+from exdbsql.engine.query.ir.volatility import called_routines
 
 _FUNCTIONS: Final = ("nextval", "currval", "lastval", "setval")
 _NEXT: Final = "txn.sequences.next("
@@ -15,10 +16,12 @@ def draws(exprs: Sequence[Expr]) -> bool:
     return any(map(_always_draws, exprs))
 
 
-def late_draws(exprs: Sequence[Expr]) -> set[int]:
-    """The positions of such columns. It is empty if another column could notice that they are computed last."""
-    late = {at for at, expr in enumerate(exprs) if _always_draws(expr)}
-    others = tuple(expr for at, expr in enumerate(exprs) if at not in late) if late else ()
+def late_draws(plan: Project) -> set[int]:
+    """The positions of such columns. It is empty if another call could notice that they are computed last."""
+    late = {at for at, expr in enumerate(plan.exprs) if _always_draws(expr)}
+    others = (plan.child, *(expr for at, expr in enumerate(plan.exprs) if at not in late)) if late else ()
+    if any(routine.volatility == "volatile" for routine in called_routines(others)):
+        return set()
     return set() if any(isinstance(part, Call) and part.name in _FUNCTIONS for part in walk(others)) else late
 
 

@@ -6,8 +6,8 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.codegen.deferral import computed_once
 from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.codegen.routine_calls import on_first_use
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
@@ -38,13 +38,12 @@ class SetCompiler:
 
     def scan(self, plan: FunctionScan, frame: Frame) -> list[str]:
         """Clauses over the rows of functions in FROM."""
-        outer = used_rels(plan.calls)
-        if not outer and self.module.calls_routine(plan):
-            found = on_first_use(self.module, plan, plan.alias, partial(self._rows, plan, plan.widths))
-            return [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {found}"]
-        place = frame if outer else self.module.root
-        code = self._rows(plan, plan.widths, place)
-        rows = self.streams.iterable(code, plan.calls, frame) if outer else place.assign(f"rows_{plan.alias}", code)
+        if used_rels(plan.calls):
+            rows = self.streams.iterable(self._rows(plan, plan.widths, frame), plan.calls, frame)
+        elif frame.lines is self.module.root.lines:
+            rows = frame.assign(f"rows_{plan.alias}", self._rows(plan, plan.widths, self.module.root))
+        else:
+            rows = computed_once(self.module, plan, f"rows_{plan.alias}", partial(self._rows, plan, plan.widths))
         return [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
 
     def _rows(self, plan: FunctionScan | ProjectSet, widths: tuple[int, ...], frame: Frame) -> str:

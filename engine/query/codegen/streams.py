@@ -8,8 +8,10 @@ is evaluated inside the loops.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.query.codegen.deferral import computed_once, must_wait, on_first_use, only_if
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS
 from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists
@@ -39,6 +41,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.runtime.pipelines import Spool
 from exdbsql.schema.base.recursion import recursive
 
@@ -70,6 +73,8 @@ class StreamCompiler:
                 return threshold_clauses(self, plan, frame) or self.scans.clauses(plan, frame)
             case OneRow():
                 return []
+            case Filter(is_one_time=True) if self.module.defers:
+                return self._one_time_filter(plan, frame, once)
             case Filter():
                 clauses = self.stream(plan.child, frame, once=once)
                 return clauses + self.conditions(plan.conditions, frame)
@@ -83,7 +88,7 @@ class StreamCompiler:
             case Derived():
                 return self._derived(plan, frame, once)
             case CteScan():
-                table = self.module.common_table(plan.cte) if plan.table_rel is None else frame.env[plan.table_rel]
+                table = self.module.common_tables[plan.cte] if plan.table_rel is None else frame.env[plan.table_rel]
                 if self.module.pipelined.reads_spool(plan) and plan not in self.module.pipelined:
                     table += ".all()"
                 return [f"for {self.variable(plan.rel, plan.alias, frame)} in {table}"]
@@ -100,6 +105,13 @@ class StreamCompiler:
             case Window():
                 return self.windows.stream(plan, frame)
         raise AssertionError(plan)
+
+    def _one_time_filter(self, plan: Filter, frame: Frame, once: bool) -> list[str]:
+        holds = frame.assign("holds", " and ".join(map(self.expressions(frame).true, plan.conditions)))
+        with only_if(holds, frame):
+            first, *rest = self.stream(plan.child, frame, once=once)
+        target, _, rows = first.partition(" in ")
+        return [f"{target} in ({rows} if {holds} else EMPTY)", *rest]
 
     def variable(self, rel: int, alias: str, frame: Frame) -> str:
         """A variable for the rows of a relation."""
@@ -145,12 +157,13 @@ class StreamCompiler:
     def _derived(self, plan: Derived, frame: Frame, once: bool) -> list[str]:
         if plan.lateral:
             rows = self.rows.subqueries.call(plan.plan, frame, "lateral_query", "{0}")
-        elif frame is not self.module.root and self.module.calls_routine(plan) and not used_rels(plan.plan):
-            rows = self.rows.subqueries.call(plan.plan, frame, "derived_query", "{0}")
+        elif used_rels(plan.plan) or (once and frame is self.module.root) or differs_per_call(plan):
+            source = self.rows.iterators.iterator if once else self.rows.iterators.spool
+            rows = self._named(plan.alias, source(plan.plan, frame), frame)
+        elif frame.lines is self.module.root.lines:
+            rows = self._named(plan.alias, self.rows.iterators.spool(plan.plan, self.module.root), frame)
         else:
-            place = frame if used_rels(plan.plan) else self.module.root
-            source = self.rows.iterators.iterator if once and place is frame else self.rows.iterators.spool
-            rows = self._named(plan.alias, source(plan.plan, place), place)
+            rows = computed_once(self.module, plan, f"rows_{plan.alias}", partial(self.rows.iterators.spool, plan.plan))
         return [f"for {self.variable(plan.rel, plan.alias, frame)} in {rows}"]
 
     def _named(self, alias: str, rows: str, frame: Frame) -> str:
@@ -232,36 +245,38 @@ class StreamCompiler:
         return ", ".join(frame.env[rel] for rel in sorted(provided_rels(plan)))
 
     def _gathered(self, plan: Join, frame: Frame) -> tuple[str, str]:
-        """The right side, gathered before the loops: source of the rows that match, and their pattern."""
-        place = frame if used_rels((plan.right, plan.right_keys)) - provided_rels(plan.right) else self.module.root
+        """The right side, gathered once: source of the rows that match, and their pattern."""
+        build = partial(self._build_side, plan, frame)
+        if used_rels((plan.right, plan.right_keys)) - provided_rels(plan.right):
+            found = build(frame)
+        elif must_wait(self.module, (plan.right, plan.right_keys)):
+            found = on_first_use(self.module, "right_side", build)
+        else:
+            found = build(self.module.root)
+        if plan.right_keys:
+            key = self.iterable(self._key(plan.left_keys, self.expressions(frame)), plan.left_keys, frame)
+            found = f"{found}.get({key})" if _matches_one(plan) else f"{found}.get({key}, EMPTY)"
+        return found, self.pattern(plan.right, frame)
+
+    def _build_side(self, plan: Join, frame: Frame, place: Frame) -> str:
+        """Add the lines that build the list or hash table of the right side to `place`, and return its variable."""
         inner = Frame(self.module, place.lines, dict(frame.env))
         clauses = self.stream(plan.right, inner)
+        frame.env.update({rel: inner.env[rel] for rel in provided_rels(plan.right)})
         pattern = self.pattern(plan.right, inner)
-        compiler = self.expressions(inner)
+        rows = f"{_tuple(pattern)} {self.joined(clauses)}"
         if not plan.right_keys:
-            found = _only_loop(clauses, pattern)
-            if found is None:
-                found = self.module.name("rows_right")
-                rows = f"{_tuple(pattern)} {self.joined(clauses)}"
-                if plan.right in self.module.pipelined:
-                    place.add(f"{found} = {self.module.bind('Spool', Spool)}({rows})")
-                else:
-                    place.add(f"{found} = [{rows}]")
-        elif _matches_one(plan):
-            table = self.module.name("hash_" + self.module.label(pattern.split(",")[0]))
-            key = self._key(plan.right_keys, compiler)
-            place.add(f"{table} = {{{key}: {_tuple(pattern)} {self.joined(clauses)}}}")
-            wanted = self._key(plan.left_keys, self.expressions(frame))
-            found = f"{table}.get({self.iterable(wanted, plan.left_keys, frame)})"
+            made = f"{self.module.bind('Spool', Spool)}({rows})" if plan.right in self.module.pipelined else f"[{rows}]"
+            return _only_loop(clauses, pattern) or place.assign("rows_right", made)
+        table = self.module.name("hash_" + self.module.label(pattern.split(",")[0]))
+        key = self._key(plan.right_keys, self.expressions(inner))
+        if _matches_one(plan):
+            place.add(f"{table} = {{{key}: {rows}}}")
         else:
-            table = self.module.name("hash_" + self.module.label(pattern.split(",")[0]))
-            self.fill(table, clauses, self._key(plan.right_keys, compiler), _tuple(pattern), place)
+            self.fill(table, clauses, key, _tuple(pattern), place)
             if any(k.nullable for k in plan.right_keys):
                 self._drop_null_keys(table, len(plan.right_keys), place)
-            key = self._key(plan.left_keys, self.expressions(frame))
-            found = f"{table}.get({self.iterable(key, plan.left_keys, frame)}, EMPTY)"
-        frame.env.update({rel: inner.env[rel] for rel in provided_rels(plan.right)})
-        return found, pattern
+        return table
 
     def _drop_null_keys(self, table: str, width: int, frame: Frame) -> None:
         if width == 1:

@@ -5,13 +5,13 @@ The code computes the rows of each change, and gives them to a `TriggeredStateme
 
 from __future__ import annotations
 
-from exdbsql.engine.query.codegen.changes import ChangeCompiler
+from exdbsql.engine.query.codegen.changes import ChangeCompiler, reads_tables
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
 from exdbsql.engine.query.ir.expressions import Call
-from exdbsql.engine.query.ir.plan import CteScan, Plan, Scan, Values, walk
+from exdbsql.engine.query.ir.plan import CteScan, Plan, Values, walk
 from exdbsql.engine.query.ir.statements import (
     BoundStatement,
     Change,
@@ -56,9 +56,9 @@ class TriggeredChangeCompiler(ChangeCompiler):
         unread = [part for number, part in bound.tables if number not in read and not isinstance(part, Plan)]
         for number, part in bound.tables:
             if isinstance(part, Plan):
-                frame.add(f"{module.common_table(number)} = {self.rows.iterators.spool(part, frame)}")
+                self.rows.define_common_table(number, part)
             elif number in read:
-                frame.add(f"{module.common_table(number)} = {self._run(part)}")
+                module.common_tables[number] = self._run(part)
         if bound.change is not None:
             result = self._run(bound.change)
         else:
@@ -126,10 +126,7 @@ class TriggeredChangeCompiler(ChangeCompiler):
     def _on_demand(self, source: Plan, frame: Frame) -> str:
         """Source of an iterator that computes a row only after the previous one is written."""
         if isinstance(source, Values):
-            rows = frame.assign(
-                "values", f"[{', '.join(f'lambda: {self.rows.tuple_of(row, frame)}' for row in source.rows)}]"
-            )
-            return f"(row() for row in {rows})"
+            return self.rows.iterators.each_value(source, frame)
         return self.rows.iterators.iterator(source, frame)
 
     def _conflict_functions(self, row: CheckedRow, conflict: OnConflict) -> str:
@@ -144,7 +141,7 @@ class TriggeredChangeCompiler(ChangeCompiler):
         if conflict.condition is not None:
             body.add(f"if not ({self.rows.streams.expressions(body).true(conflict.condition)}):")
             body.add("    return None")
-        self.frame.define(name, [old, new], body, self.rows.tuple_of(conflict.new_row, body))
+        self.frame.define(name, [old, new], body, self.rows.new_row(conflict.new_row, body))
         return f"{find}, {name}"
 
     def _found(self, change: Update | Delete, target: str) -> str:
@@ -153,7 +150,7 @@ class TriggeredChangeCompiler(ChangeCompiler):
         clauses = self.rows.streams.stream(change.source, frame)
         others = self._others(change.row, change.returning)
         key = self.rows.tuple_of(change.key, frame) if is_view else self._key(change.key)
-        new = self.rows.tuple_of(change.new_row, frame) if isinstance(change, Update) else "None"
+        new = self.rows.new_row(change.new_row, frame) if isinstance(change, Update) else "None"
         found = f"({', '.join([key, new, *others.values()])}) {self.rows.streams.joined(clauses)}"
         is_lazy = isinstance(change, Update) and _computes_singly(change, change.new_row)
         items = frame.assign("items", f"({found})" if is_lazy else f"[{found}]")
@@ -199,9 +196,11 @@ def _reads_after_writes(bound: BoundStatement) -> bool:
     change = bound.change
     if change is None or len(bound.changes) > 1 or change.row.firing is None:
         return True
+    if isinstance(change, (Insert, Update)) and _computes_singly(change, as_tuple(change)):
+        return True
     later = change.returning, change.conflict if isinstance(change, Insert) else None
     firing = change.row.firing
-    return any(isinstance(node, (Scan, CteScan)) for node in walk(as_tuple(later))) or any(
+    return reads_tables(later) or any(
         one.timing == "BEFORE" and not one.for_each_row and not set(one.events).isdisjoint(firing.events)
         for one, _ in firing.own.triggers
     )

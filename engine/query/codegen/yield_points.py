@@ -6,7 +6,7 @@ from typing import Final
 
 YIELD_LINE: Final = "if preempted: give_way()"
 _YIELD_CLAUSE: Final = "if not preempted or give_way()"
-_CALL: Final = re.compile(r"\w\(")
+_CALL: Final = re.compile(r"\w\(|\)\(\w")
 _SINGLE_ROW: Final = re.compile(r"for [\w, ]+ in \(.*,\)")
 
 

@@ -12,9 +12,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
-from exdbsql.schema.values.array import Array
-from exdbsql.schema.values.record import Record
-from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.values.identity import identical
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.ir.plan import Plan
@@ -50,13 +48,9 @@ class Const(Expr):
 
     def __eq__(self, other: object) -> bool:
         """Equal constants replace each other, so values that are equal in SQL must also be spelled alike."""
-        if type(other) is not Const or (self.type, self.nullable, self.value) != (
-            other.type,
-            other.nullable,
-            other.value,
-        ):
+        if type(other) is not Const:
             return False
-        return not isinstance(self.value, (TypedValue, Array, Record)) or str(self.value) == str(other.value)
+        return (self.type, self.nullable) == (other.type, other.nullable) and identical(self.value, other.value)
 
     def __hash__(self) -> int:
         return hash((self.type, self.nullable, self.value))
@@ -227,9 +221,13 @@ class ScalarSubquery(Expr):
 
 @immutable
 class RowSubquery(Expr):
-    """The single row of a subquery as a tuple, or NULL for no rows. The parent must unpack it."""
+    """The single row of a subquery as a tuple, or NULL for no rows. The parent must unpack it.
+
+    In ``SET (a, b) = (SELECT ...)``, each column has a copy. The copies share an unused relation number, `assignment`.
+    """
 
     plan: Plan
+    assignment: int | None = None
 
 
 @immutable

@@ -199,10 +199,14 @@ class ProjectSet(Plan):
 
 @immutable
 class Filter(Plan):
-    """The rows of `child` for which all conditions are true."""
+    """The rows of `child` for which all conditions are true.
+
+    With `is_one_time`, the conditions read no row of `child`. They run once, and `child` runs only if they hold.
+    """
 
     child: Plan
     conditions: tuple[Expr, ...]
+    is_one_time: bool = False
 
 
 @immutable

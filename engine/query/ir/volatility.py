@@ -8,16 +8,28 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from exdbsql.engine.query.ir.expressions import Call, Clock
-from exdbsql.engine.query.ir.plan import AggregateCall, Recursive, walk
+from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, Param, RowSubquery, ScalarSubquery, null
+from exdbsql.engine.query.ir.plan import (
+    AggregateCall,
+    CteScan,
+    Limit,
+    LimitWithTies,
+    Recursive,
+    Window,
+    rewrite,
+    used_rels,
+    walk,
+)
 from exdbsql.engine.query.ir.statements import BoundStatement, as_tuple
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.routines import Routine
 
 
 def gives_the_same(value: Any) -> bool:
-    """Whether all functions that are called in a plan or an expression give the same for the same."""
+    """Whether a plan or an expression may be repeated, or replaced by an earlier result for the same inputs."""
     if is_volatile(value) or any(called_routines(value)):  # Even a stable routine may send notices.
+        return False
+    if locks_rows(value):
         return False
     functions = [function for item in walk(value) if isinstance(item, Call) for _, function in item.names]
     return all(
@@ -85,3 +97,51 @@ def differs_per_call(value: Any) -> bool:
         _is_volatile_routine(item) or (isinstance(item, Call) and (item.volatility == "volatile"))
         for item in walk(value)
     )
+
+
+def differs_per_row(value: Any) -> bool:
+    """Like `differs_per_call`, for a condition. A subquery that reads no outer row runs once, whatever it calls."""
+    return differs_per_call(value) and differs_per_call(rewrite(value, _without_fixed_subquery))
+
+
+def _without_fixed_subquery(expr: Expr) -> Expr | None:
+    plan = getattr(expr, "plan", None)
+    if plan is None or used_rels(plan) or differs_per_call((getattr(expr, "arg", None), getattr(expr, "args", None))):
+        return None
+    return null()
+
+
+def locks_rows(value: Any) -> bool:
+    """Whether a plan or an expression has a locking clause."""
+    return any(type(item) is Limit and item.locks for item in walk(value))
+
+
+def has_effects(value: Any) -> bool:
+    """Whether a plan or an expression locks rows or calls a volatile function."""
+    return differs_per_call(value) or locks_rows(value)
+
+
+def needs_guard(value: Any) -> bool:
+    """Whether an expression acts, or is of a kind that other conditions protect: a division, a parse or a routine."""
+    return has_effects(value) or any(isinstance(item, Call) and _rejects_values(item) for item in walk(value))
+
+
+def _rejects_values(call: Call) -> bool:
+    if call.name == "cast" and call.args and (source := call.args[0].type) and call.type:
+        return (source.is_text or source.is_json) and not call.type.is_text
+    if call.name in ("/", "%"):
+        return not isinstance(call.args[-1], (Const, Param))
+    return call.routine is not None
+
+
+def is_observable(value: Any) -> bool:
+    """Whether running a plan or an expression may act, fail or never end. A common table counts, unseen."""
+    for item in walk(value):
+        match item:
+            case Call(template="{0}", checked=False) | AggregateCall(name="count" | "min" | "max", machine=None):
+                pass
+            case Call() | AggregateCall() | ScalarSubquery() | RowSubquery():
+                return True
+            case CteScan() | Recursive() | Limit() | LimitWithTies() | Window():
+                return True
+    return False

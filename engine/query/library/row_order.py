@@ -14,9 +14,10 @@ _OPERATORS: Final[dict[str, Callable[[Any, Any], bool]]] = {
 }
 
 
-def ordered_as(op: str, pairs: tuple[tuple[Any, Any], ...]) -> bool | None:
+def ordered_as(op: str, pairs: tuple[Callable[[], tuple[Any, Any]], ...]) -> bool | None:
     """Whether two rows of one width are in an order; the first pair of values that differ decides, and NULL in it makes it NULL."""
-    for left, right in pairs:
+    for pair in pairs:
+        left, right = pair()
         if left is None or right is None:
             return None
         if left != right:

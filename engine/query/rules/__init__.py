@@ -13,26 +13,29 @@ from exdbsql.engine.query.ir.plan import Aggregate, Derived, Filter, Join, Limit
 from exdbsql.engine.query.rules import (
     access_paths,
     common_conditions,
-    exists_limits,
     hashed_exists,
     in_subqueries,
     index_order,
     join_keys,
     join_order,
     late_subqueries,
-    locking_subqueries,
+    one_time_filters,
+    plain_exists,
     pushdown,
+    subquery_filters,
     value_lists,
 )
 from exdbsql.engine.query.rules.common import Rule, Statistics
+from exdbsql.engine.query.rules.lock_check import keeping_locks
 
 RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (common_conditions.apply, (Logical,)),
     (value_lists.apply, (Logical, Call, Quantified)),
-    (exists_limits.apply, (Exists,)),
+    (plain_exists.apply, (Exists,)),
     (in_subqueries.apply, (InSubquery,)),
+    (one_time_filters.apply, (Filter, Join)),
     (pushdown.apply, (Filter, Join)),
-    (locking_subqueries.apply, (Derived,)),
+    (subquery_filters.apply, (Derived,)),
     (join_order.apply, (Join,)),
     (hashed_exists.apply, (Exists,)),
     (index_order.apply, (Sort, Aggregate, Limit)),
@@ -48,5 +51,6 @@ def optimise(plan: Plan, statistics: Statistics) -> Plan:
     classes = set(map(type, walk(plan)))
     for rule, needed in RULES:
         if not classes.isdisjoint(needed) and (changed := rule(plan, statistics)) is not plan:
-            plan, classes = changed, set(map(type, walk(changed)))
+            plan = keeping_locks(plan, changed) if Limit in classes else changed
+            classes = set(map(type, walk(plan)))
     return plan

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from exdbsql.engine.query.ir.expressions import Expr, Logical, conjunction, conjuncts
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, used_rels, walk
-from exdbsql.engine.query.ir.volatility import differs_per_call
+from exdbsql.engine.query.ir.volatility import differs_per_call, locks_rows
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.schema.types.sql_types import BOOLEAN
 
@@ -45,7 +45,7 @@ def factored(condition: Logical) -> list[Expr]:
     shared = [part for part in branches[0] if all(part in other for other in branches[1:])]
     rest = [[part for part in branch if part not in shared] for branch in branches]
     if not all(rest):
-        return shared  # one branch demands no more than that
+        return [condition] if locks_rows(condition) else shared  # One branch demands no more than `shared`.
     left = condition if not shared else _either(rest)
     return [*shared, left, *_of_single_relations(rest)]
 

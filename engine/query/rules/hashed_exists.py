@@ -26,7 +26,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.ir.volatility import gives_the_same, locks_rows
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.access_paths import SOME_ROWS, best_path
 from exdbsql.engine.query.rules.common import Statistics, map_plans
@@ -90,7 +90,7 @@ def _with_sets(node: Plan, first_only: frozenset[int], statistics: Statistics) -
 def _as_match(exists: Exists, outer: frozenset[int], rows: float, statistics: Statistics) -> Expr | None:
     """The look-up in place of a subquery that is run for `rows` rows of the relations `outer`; None where that is not to be."""
     project = exists.plan
-    if not isinstance(project, Project) or not isinstance(project.child, (Scan, Filter)):
+    if not isinstance(project, Project) or not isinstance(project.child, (Scan, Filter)) or locks_rows(project):
         return None
     scan, conditions = _scan_and_conditions(project.child)
     if scan is None or scan.access is not None or scan.keyed:
@@ -113,7 +113,7 @@ def _as_match(exists: Exists, outer: frozenset[int], rows: float, statistics: St
 def _scan_and_conditions(plan: Plan) -> tuple[Scan | None, list[Expr]]:
     """The scan below filters, and what they and it demand."""
     conditions: list[Expr] = []
-    while isinstance(plan, Filter):
+    while isinstance(plan, Filter) and not plan.is_one_time:
         conditions += plan.conditions
         plan = plan.child
     if not isinstance(plan, Scan):

@@ -39,7 +39,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import gives_the_same, is_volatile
+from exdbsql.engine.query.ir.volatility import gives_the_same, is_volatile, locks_rows
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.access_paths import SOME_ROWS, best_path
 from exdbsql.engine.query.rules.candidate_indexes import (
@@ -291,7 +291,7 @@ def _direction(
     reverse: bool | None = None
     rest = list(candidate.keys[len(fixed) :])
     for expr, key in order:
-        if is_volatile(expr):
+        if is_volatile(expr) or locks_rows(expr):
             return None
         if not used_rels(expr) or any(part.is_same(expr) for part in fixed):
             continue  # the same for all rows

@@ -20,7 +20,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import is_volatile
+from exdbsql.engine.query.ir.volatility import is_volatile, locks_rows
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 
 
@@ -50,8 +50,7 @@ def _unused_rels(plan: Plan) -> Iterator[int]:
 
 def _can_wait(expr: Expr, own: frozenset[int]) -> bool:
     plans = [item for item in walk(expr) if isinstance(item, Plan)]
-    locks_rows = any(isinstance(plan, Limit) and plan.locks for plan in plans)
-    return any(used_rels(plan) & own for plan in plans) and not locks_rows and not is_volatile(expr)
+    return any(used_rels(plan) & own for plan in plans) and not locks_rows(expr) and not is_volatile(expr)
 
 
 def _postponed(limit: Limit, sort: Sort, project: Project, late: set[int], rel: int) -> Project:

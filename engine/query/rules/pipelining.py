@@ -1,9 +1,9 @@
 """Finds the plan nodes that produce their rows on demand instead of as a list.
 
-A series or a recursive query can be far larger than memory, and LIMIT and EXISTS stop reading early. A volatile function
-must not run for the rows that they do not read. Every node on the path between the two is pipelined, unless a node on
-that path needs its whole input: a sort, an aggregate, a window, INTERSECT, EXCEPT, a full join or the build side of a
-hash join. Other nodes build lists, which is faster.
+A series or a recursive query can be far larger than memory, and LIMIT and EXISTS stop reading early. A row that they do
+not read must not be locked, call a volatile function or raise an error. Every node on the path between the two is
+pipelined, unless a node on that path needs its whole input: a sort, an aggregate, a window, INTERSECT, EXCEPT, a full
+join or the build side of a hash join. Other nodes build lists, which is faster.
 
 In the streaming form of a query, the client is such a reader too.
 """
@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Call, Exists, Expr
+from exdbsql.engine.query.ir.expressions import Call, Exists, Expr, InSubquery, Quantified
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     CteScan,
@@ -24,18 +24,27 @@ from exdbsql.engine.query.ir.plan import (
     GroupingSets,
     Join,
     Limit,
+    OneRow,
     Plan,
     Project,
     ProjectSet,
     Recursive,
     Scan,
     SetOperation,
+    Values,
     Window,
     With,
+    used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.statements import BoundStatement, Update
-from exdbsql.engine.query.ir.volatility import differs_per_call
+from exdbsql.engine.query.ir.statements import BoundStatement
+from exdbsql.engine.query.ir.volatility import (
+    differs_per_call,
+    evaluated_parts,
+    has_effects,
+    is_observable,
+    is_volatile,
+)
 from exdbsql.engine.query.library.series import ITERATORS
 from exdbsql.schema.base.recursion import recursive
 
@@ -47,13 +56,14 @@ class Pipelining:
     """The pipelined nodes of one statement; ``node in pipelining`` tests a node.
 
     Attributes:
-        spooled: the numbers of the common table expressions that are pipelined.
+        spooled: the numbers of the common table expressions whose rows are in a `Spool`.
     """
 
     def __init__(self) -> None:
         self.spooled: set[int] = set()
         self._ctes: dict[int, Plan] = {}
         self._decided: dict[int, bool] = {}
+        self._wanted: Expr | None = None
 
     def __contains__(self, plan: Plan) -> bool:
         return self._decided.get(id(plan), False)
@@ -61,17 +71,20 @@ class Pipelining:
     def analyse(self, bound: BoundStatement) -> None:
         """Find the nodes of a statement. They are remembered by identity, so the statement must stay alive."""
         self._ctes = {number: part for number, part in bound.tables if isinstance(part, Plan)}
-        parts: list[object] = [bound.query, *self._ctes.values()]
-        for change in bound.changes:
-            parts += [change.source, change.new_row if isinstance(change, Update) else None]
-        nodes = list(walk(tuple(parts)))
+        nodes = list(walk(evaluated_parts(bound)))
         for node in nodes:
+            self._wanted = node.limit if isinstance(node, Limit) else None
             if isinstance(node, With):
                 self._define(node)
             elif isinstance(node, Limit) and node.limit is not None:
                 self._visit(node.child)
-            elif isinstance(node, Exists):
+            elif isinstance(node, Exists) or _stops_at_match(node):
                 self._visit(node.plan)
+            elif isinstance(node, Project) and _alternates(node):
+                self._visit(node.child)
+        for number, _, cte in (table for node in nodes if isinstance(node, With) for table in node.ctes):
+            if number in self.spooled:  # A repeated subquery has several copies of its tables.
+                self._visit_query(cte)
         if sum(node in self for node in nodes if isinstance(node, (Derived, CteScan))) > _MOST_SUBQUERIES:
             self._decided.clear()
             self.spooled.clear()
@@ -92,7 +105,7 @@ class Pipelining:
             case Project() | Filter() | ProjectSet():
                 self._hand_on(plan.child)
                 streams = not isinstance(plan.child, (Aggregate, GroupingSets, Window))
-            case Cut() | Limit():
+            case Cut() | Limit(locks=()):
                 streams = self._hand_on(plan.child)
             case Derived(lateral=False):
                 streams = self._hand_on(plan.plan)
@@ -119,6 +132,12 @@ class Pipelining:
             self._decided[id(plan)] = self._reaches_source(plan)
         return plan in self
 
+    def _visit_query(self, plan: Plan) -> bool:
+        """Like `_visit`, for a subquery. Its list could also fail in a row that is never read."""
+        if not self._visit(plan) and isinstance(plan, Project) and not isinstance(plan.child, (OneRow, Aggregate)):
+            self._decided[id(plan)] = is_observable(plan)
+        return plan in self
+
     def _reaches_source(self, plan: Plan) -> bool:
         match plan:
             case Recursive():
@@ -128,13 +147,20 @@ class Pipelining:
             case ProjectSet():
                 return self._visit(plan.child) or any(map(is_series, plan.calls))
             case Project(exprs=exprs) | Filter(conditions=exprs):
-                return self._visit(plan.child) or differs_per_call(exprs)
+                return self._visit(plan.child) or has_effects(exprs)
             case Scan():
-                return differs_per_call(plan.filters)
+                return has_effects(plan.filters)
+            case Values():
+                return len(plan.rows) > 1 and has_effects(plan.rows)
+            case Limit(locks=(_, *_)):
+                self._visit(plan.child)
+                return plan.limit is None or plan.limit != self._wanted  # With its reader's count, it locks a batch.
             case Cut() | Limit(locks=()) | Distinct(on=None):
                 return self._visit(plan.child)
             case Derived():
-                return self._visit(plan.plan)
+                return self._visit_query(plan.plan)
+            case SetOperation(op="UNION", every=True):
+                return self._visit_query(plan.left) | self._visit_query(plan.right) or is_observable(plan.right)
             case Join(kind="inner", right_keys=()) | SetOperation(op="UNION"):
                 return self._visit(plan.left) | self._visit(plan.right)
             case Join(kind="inner" | "left"):
@@ -143,7 +169,7 @@ class Pipelining:
                 self._define(plan)
                 return self._visit(plan.body)
             case CteScan() if plan.cte in self._ctes and not self._reads_working_table(plan):
-                if self._visit(self._ctes[plan.cte]):
+                if self._visit_query(self._ctes[plan.cte]):
                     self.spooled.add(plan.cte)
                     return True
         return False
@@ -155,6 +181,18 @@ class Pipelining:
     def _reads_working_table(self, scan: CteScan) -> bool:
         cte = self._ctes[scan.cte]
         return isinstance(cte, Recursive) and cte.table_rel == scan.table_rel
+
+
+def _alternates(plan: Project) -> bool:
+    """Whether the calls of a query and of its subquery could notice if they did not take turns, row by row."""
+    return isinstance(plan.child, (Derived, Filter, Join)) and is_volatile(plan.exprs) and differs_per_call(plan.child)
+
+
+def _stops_at_match(node: object) -> bool:
+    """Whether a node is an ANY, ALL or IN that PostgreSQL does not hash, and whose subquery has effects."""
+    if isinstance(node, Quantified) or (isinstance(node, InSubquery) and used_rels(node.plan)):
+        return has_effects(node.plan)
+    return False
 
 
 def _collects(plan: Plan) -> bool:

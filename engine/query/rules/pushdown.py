@@ -11,8 +11,18 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, InList, Logical, conjuncts
-from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, provided_rels, used_rels
-from exdbsql.engine.query.ir.volatility import differs_per_call
+from exdbsql.engine.query.ir.plan import (
+    Aggregate,
+    Filter,
+    Join,
+    Plan,
+    Scan,
+    holds_plan,
+    provided_rels,
+    rewrite,
+    used_rels,
+)
+from exdbsql.engine.query.ir.volatility import differs_per_call, needs_guard
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 
 
@@ -20,7 +30,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Push every filter down."""
 
     def change(node: Plan) -> Plan:
-        if isinstance(node, Filter):
+        if isinstance(node, Filter) and not node.is_one_time:
             parts = [p for c in node.conditions for p in conjuncts(c)]
             return push(node.child, parts)
         if isinstance(node, Join) and node.kind == "inner" and node.conditions:
@@ -42,13 +52,36 @@ def push(plan: Plan, conditions: list[Expr]) -> Plan:
     match plan:
         case Scan():
             return replace(plan, filters=_volatile_last((*plan.filters, *conditions)))
+        case Filter(is_one_time=True):
+            return replace(plan, child=push(plan.child, conditions))
         case Filter():
             return push(plan.child, [*plan.conditions, *conditions])
         case Join(kind="inner"):
             return _push_inner(plan, conditions)
         case Join(kind="left"):
             return _push_left(plan, conditions)
+        case Aggregate(keys=(_, *_)) if needs_guard(plan.calls):
+            return _push_groups(plan, conditions)
     return Filter(plan, _volatile_last(conditions))
+
+
+def _push_groups(plan: Aggregate, conditions: list[Expr]) -> Plan:
+    """Test conditions on the keys first, so that the aggregates neither act nor fail for the other groups."""
+
+    def key(expr: Expr) -> Expr | None:
+        if isinstance(expr, Column) and expr.rel == plan.rel and expr.index < len(plan.keys):
+            return plan.keys[expr.index]
+        return None
+
+    early, late = [], []
+    for condition in conditions:
+        moved = rewrite(condition, key)
+        if plan.rel in used_rels(moved) or holds_plan(moved) or needs_guard(moved):
+            late.append(condition)
+        else:
+            early.append(moved)
+    groups = replace(plan, child=push(plan.child, early))
+    return Filter(groups, _volatile_last(late)) if late else groups
 
 
 def _volatile_last(conditions: Sequence[Expr]) -> tuple[Expr, ...]:
@@ -75,7 +108,7 @@ def _push_inner(plan: Join, conditions: list[Expr]) -> Plan:
         plan,
         left=push(plan.left, left),
         right=push(plan.right, right),
-        conditions=(*plan.conditions, *both),
+        conditions=_volatile_last((*plan.conditions, *both)),
     )
 
 

@@ -3,7 +3,7 @@
 Such an output then costs nothing and cannot fail. It becomes NULL, so all columns keep their positions. Volatile and
 user-defined functions still run, and subqueries still lock their rows.
 
-The rule must see every reader, so it applies to whole queries and not to the parts of a data change.
+The rule must see every reader, so it applies to whole queries and to the source of an INSERT.
 """
 
 from __future__ import annotations
@@ -54,9 +54,7 @@ def _projection(plan: Plan) -> tuple[Project | None, set[int]]:
 
 
 def _can_omit(expr: Expr) -> bool:
-    if isinstance(expr, (Const, Param)) or not gives_the_same(rewrite(expr, _without_stable_routine)):
-        return False
-    return not any(isinstance(part, Limit) and part.locks for part in walk(expr))
+    return not isinstance(expr, (Const, Param)) and gives_the_same(rewrite(expr, _without_stable_routine))
 
 
 def _without_stable_routine(expr: Expr) -> Expr | None:

@@ -1,7 +1,7 @@
 """Row sources that compute a row only when it is read."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import zip_longest
+from itertools import chain, zip_longest
 from typing import Any
 
 from exdbsql.engine.mvcc.versions import Row
@@ -64,3 +64,8 @@ def distinct_rows(rows: Iterable[Row]) -> Iterator[Row]:
         if row not in seen:
             seen.add(row)
             yield row
+
+
+def in_turn(*parts: Callable[[], Iterable[Row]]) -> Iterator[Row]:
+    """The rows of several queries. Each starts when the previous one has ended."""
+    return chain.from_iterable(part() for part in parts)

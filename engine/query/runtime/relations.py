@@ -54,9 +54,9 @@ class ValueSet:
 
     __slots__ = ("has_null", "is_empty", "values")
 
-    def __init__(self, rows: Sequence[tuple[Any, ...]]) -> None:
+    def __init__(self, rows: Iterable[tuple[Any, ...]]) -> None:
         self.values = {row[0] for row in rows}
-        self.is_empty = not rows
+        self.is_empty = not self.values
         self.has_null = None in self.values
         self.values.discard(None)
 

@@ -4,7 +4,7 @@ Selected rows are collected while the statement runs. With waiting locks, they j
 optimistic transaction afterwards writes each row selected FOR UPDATE unchanged, so that certification checks it.
 """
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import lru_cache, partial
 from itertools import islice
 from typing import Any
@@ -33,6 +33,12 @@ def lock_rows(transaction: Transaction, rows: Iterable[Row], locks: Sequence[Row
                 batch = _locked(transaction, locker, batch, lock)
         found += batch
     return found
+
+
+def lock_each(transaction: Transaction, rows: Iterable[Row], locks: Sequence[RowLock]) -> Iterator[Row]:
+    """Like `lock_rows`, for a reader that may stop at any row."""
+    for row in rows:
+        yield from lock_rows(transaction, (row,), locks, None)
 
 
 def _locked(transaction: Transaction, locker: RowLocker, rows: list[Row], lock: RowLock) -> list[Row]:

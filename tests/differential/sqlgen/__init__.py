@@ -7,4 +7,6 @@ and one without, so that the same query takes other access paths. A seed gives t
 Left out, because the two differ by design: division by zero and integers that overflow (NULL or a float there, an error here:
 such statements are skipped), text compared with numbers, the order of NULLs where it is not said. With a PostgreSQL server at
 hand, EXDBSQL_POSTGRESQL says so, and the same statements are held against it.
+
+`effects` makes statements for PostgreSQL only, and `observers` counts their calls, locks and sequence values.
 """

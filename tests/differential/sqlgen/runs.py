@@ -3,9 +3,11 @@
 from collections import Counter
 from random import Random
 
+from sqlgen import observers
 from sqlgen.changes import Changes
+from sqlgen.effects import Effects
 from sqlgen.indexed import IndexedQueries
-from sqlgen.pairs import Databases
+from sqlgen.pairs import Databases, Disagreement
 from sqlgen.queries import Queries
 
 SIZES = (4, 12, 12, 40)
@@ -61,3 +63,18 @@ def run_indexed(seed: int, count: int) -> Counter[str]:
         databases.end("COMMIT" if rng.random() < 0.6 else "ROLLBACK")
     databases.close()
     return databases.skipped
+
+
+def run_effects(seed: int, count: int) -> Counter[str]:
+    """Statements whose calls, locks and sequence values are compared with those of a PostgreSQL server.
+
+    Raises:
+        Disagreement: naming the statement.
+    """
+    effects = Effects(seed)
+    with observers.of_exdbsql() as ours, observers.of_postgresql() as theirs:
+        for statement in (effects.statement() for _ in range(count)):
+            found, expected = ours.observe(statement), theirs.observe(statement)
+            if found != expected:
+                raise Disagreement(f"{statement}\n  PostgreSQL: {expected}\n  exdbsql:    {found}")
+    return Counter()

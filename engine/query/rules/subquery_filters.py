@@ -1,7 +1,8 @@
-"""Moves filters and LIMIT into views and subqueries that lock rows, so that these lock fewer rows.
+"""Moves filters and LIMIT into views and subqueries, so that these lock, act and fail only for the rows that are read.
 
-A filter moves if it uses only columns of the subquery, and the subquery has no LIMIT or OFFSET. A LIMIT is copied if no
-filter, join or sort lies between it and the lock.
+A filter moves if it uses only columns of the subquery, and the subquery has no LIMIT or OFFSET. Into a subquery without
+effects, a filter moves only if it cannot fail, or may protect the outputs of a single table.
+A LIMIT is copied if no filter, join or sort lies between it and a lock.
 """
 
 from __future__ import annotations
@@ -16,13 +17,20 @@ from exdbsql.engine.query.ir.plan import (
     Limit,
     Plan,
     Project,
+    Scan,
+    SetOperation,
     Sort,
     With,
     rewrite,
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import is_volatile
+from exdbsql.engine.query.ir.volatility import (
+    has_effects,
+    is_observable,
+    is_volatile,
+    needs_guard,
+)
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.pushdown import push
 from exdbsql.schema.base.recursion import recursive
@@ -30,22 +38,20 @@ from exdbsql.schema.base.recursion import recursive
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Move the filters, which `pushdown` has placed directly above their subqueries, and then the limits."""
-    if not any(isinstance(node, Derived) and _locks_rows(node) for node in walk(plan)):
+    if not any(isinstance(node, Derived) and is_observable(node) for node in walk(plan)):
         return plan
     changed: Plan = map_plans(map_plans(plan, _move_filter), _copy_limit)
     return changed
 
 
-def _locks_rows(plan: Plan) -> bool:
-    return any(isinstance(node, Limit) and node.locks for node in walk(plan))
-
-
 def _move_filter(node: Plan) -> Plan:
-    if not (isinstance(node, Filter) and isinstance(derived := node.child, Derived) and _locks_rows(derived)):
+    if not (isinstance(node, Filter) and isinstance(derived := node.child, Derived)):
         return node
-    inner, kept = derived.plan, []
+    if node.is_one_time or not is_observable(derived):
+        return node
+    inner, kept, acts = derived.plan, [], has_effects(derived)
     for condition in node.conditions:
-        moved = _filtered(inner, condition, derived.rel) if used_rels(condition) <= {derived.rel} else None
+        moved = _filtered(inner, condition, derived.rel, acts) if used_rels(condition) <= {derived.rel} else None
         if moved is None:
             kept.append(condition)
         else:
@@ -55,15 +61,18 @@ def _move_filter(node: Plan) -> Plan:
 
 
 @recursive
-def _filtered(plan: Plan, condition: Expr, rel: int) -> Plan | None:
+def _filtered(plan: Plan, condition: Expr, rel: int, acts: bool) -> Plan | None:
     """`plan` with a condition on its outputs, which are relation `rel`, applied to its input; None if it cannot be."""
     match plan:
         case Cut() | Sort() | Limit(limit=None, offset=None):
-            child = _filtered(plan.child, condition, rel)
+            child = _filtered(plan.child, condition, rel, acts)
             return None if child is None else replace(plan, child=child)
         case With():
-            body = _filtered(plan.body, condition, rel)
+            body = _filtered(plan.body, condition, rel, acts)
             return None if body is None else replace(plan, body=body)
+        case SetOperation(op="UNION", every=True):
+            left, right = (_filtered(side, condition, rel, acts) for side in (plan.left, plan.right))
+            return None if left is None or right is None else replace(plan, left=left, right=right)
         case Project(exprs=exprs):
             used = tuple(exprs[part.index] for part in walk(condition) if isinstance(part, Column) and part.rel == rel)
             if any(isinstance(part, Plan) for part in walk(used)) or any(map(is_volatile, (condition, *used))):
@@ -71,6 +80,11 @@ def _filtered(plan: Plan, condition: Expr, rel: int) -> Plan | None:
             if any(isinstance(part, Plan) and rel in used_rels(part) for part in walk(condition)):
                 return None
             inner = rewrite(condition, lambda e: exprs[e.index] if isinstance(e, Column) and e.rel == rel else None)
+            is_guard = (
+                isinstance(plan.child, Scan) and needs_guard(exprs) and not (is_observable(used) or needs_guard(inner))
+            )
+            if is_observable(inner) and not (acts or is_guard):
+                return None
             return replace(plan, child=map_plans(push(plan.child, [inner]), _move_filter))
     return None
 

@@ -1,0 +1,70 @@
+"""Keeps the work that precedes a statement's loops from running before it is needed.
+
+Subqueries, common tables and hash tables are built by lines outside the loops. If such work can act or fail
+(`is_observable`), it must not run for a branch that is not taken or a row that is not read. There are two means:
+
+1. `computed_once` moves the lines into a function that the first use calls.
+2. `only_if` makes the lines depend on a test, for a one-time filter or LIMIT 0.
+
+Short forms use neither. They have no effects, and an error selects the general form.
+"""
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.ir.volatility import is_observable
+from exdbsql.schema.base.recursion import recursive
+
+_MOST_DIRECT_CALLS: Final = 20
+"""Deferred functions call each other. A statement with more of them could reach the recursion limit."""
+
+
+def must_wait(module: Module, work: object) -> bool:
+    """Whether plans or expressions may run only when their result is needed."""
+    return module.defers and is_observable(work)
+
+
+def computed_once(module: Module, work: object, label: str, code: Callable[[Frame], str]) -> str:
+    """Source of a value that depends on no row. `code` compiles `work`, and adds its lines to the given frame."""
+    if must_wait(module, work):
+        return on_first_use(module, label, code)
+    value = code(module.root)
+    return value if value.isidentifier() else module.root.assign(label, value)
+
+
+def on_first_use(module: Module, label: str, code: Callable[[Frame], str]) -> str:
+    """Like `computed_once`, but always deferred."""
+    name = module.name(label)
+    known, compute = module.companion(name, "known"), module.companion(name, "compute")
+    body = Frame(module, [f"nonlocal {name}, {known}"])
+    with as_root(body):
+        body.add(f"{name}, {known} = {code(body)}, True")
+    definition = Frame(module, [f"{name} = {known} = False"])
+    if len(module.deferred) >= _MOST_DIRECT_CALLS:
+        definition.add(f"@{module.bind('recursive', recursive)}")
+    definition.define(compute, [], body, name)
+    module.deferred.append(definition.lines)
+    return f"({name} if {known} else ({compute})())"  # `with_yield_points` does not count this form as a call.
+
+
+@contextmanager
+def as_root(body: Frame) -> Iterator[None]:
+    """Let a function that runs at most once also compute all that its own loops need."""
+    module = body.module
+    outer = module.root, module.hoisted
+    module.root, module.hoisted = body, {}
+    yield
+    module.root, module.hoisted = outer
+
+
+@contextmanager
+def only_if(test: str, frame: Frame) -> Iterator[None]:
+    """Make the lines that the block adds to `frame` conditional. Their variables may be read only if `test` holds."""
+    module, first = frame.module, len(frame.lines)
+    hoisted = dict(module.hoisted)
+    yield
+    module.hoisted = hoisted
+    if len(frame.lines) > first:
+        frame.lines[first:] = [f"if {test}:", *indented(frame.lines[first:])]

@@ -1,0 +1,52 @@
+"""Separates the conditions that read no row of their query, which PostgreSQL calls a one-time filter.
+
+Such a filter runs first, and its input runs only if it holds. Where nothing could observe that order, the conditions
+stay ordinary ones, because a bare scan has faster forms.
+"""
+
+from dataclasses import replace
+
+from exdbsql.engine.query.ir.expressions import Expr, conjuncts, true
+from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, holds_plan, provided_rels, used_rels
+from exdbsql.engine.query.ir.volatility import (
+    differs_per_row,
+    has_effects,
+    is_observable,
+    needs_guard,
+)
+from exdbsql.engine.query.rules.common import Statistics, map_plans
+
+
+def apply(plan: Plan, statistics: Statistics) -> Plan:
+    """Rewrite WHERE, HAVING and ON."""
+    changed: Plan = map_plans(plan, _changed)
+    return changed
+
+
+def _changed(node: Plan) -> Plan:
+    match node:
+        case Filter(child=child) if provided_rels(child):
+            guards, rest = _divided(node)
+            guarded = Filter(child, rest) if rest else child
+            is_bare = isinstance(child, Scan) and not holds_plan(rest) and not (guards and needs_guard(rest))
+            if guards and (has_effects(node) or (not is_bare and is_observable(guarded))):
+                return Filter(guarded, guards, is_one_time=True)
+            if guards and rest:
+                return Filter(child, (*guards, *rest))
+        case Join(kind="inner" | "left"):
+            guards, rest = _divided(node)
+            if guards and not used_rels(guards) and (has_effects(node) or is_observable((node.left, node.right))):
+                if node.kind == "inner":
+                    return Filter(replace(node, conditions=rest), guards, is_one_time=True)
+                return replace(node, right=Filter(node.right, guards, is_one_time=True), conditions=rest)
+    return node
+
+
+def _divided(node: Filter | Join) -> tuple[tuple[Expr, ...], tuple[Expr, ...]]:
+    """The conditions that have one value for all rows of the node, and the others."""
+    own = provided_rels(node)
+    guards, rest = list[Expr](), list[Expr]()
+    for condition in node.conditions:
+        for part in conjuncts(condition):
+            (rest if used_rels(part) & own or part == true() or differs_per_row(part) else guards).append(part)
+    return tuple(guards), tuple(rest)

@@ -1,0 +1,39 @@
+"""Reduces the subquery of EXISTS to what decides whether it has a row, as PostgreSQL does.
+
+ORDER BY and DISTINCT are removed, and code generation ignores the outputs that remain. A subquery that locks is kept.
+
+ORMs write ``EXISTS (SELECT 1 ... LIMIT 1)``. The count is a parameter of the plan, so a test for zero takes its place.
+"""
+
+from exdbsql.engine.query.ir.expressions import Call, Exists, Expr, Logical
+from exdbsql.engine.query.ir.plan import Cut, Distinct, Limit, Plan, Project, Sort, rewrite, used_rels, walk
+from exdbsql.engine.query.ir.volatility import gives_the_same, is_observable, locks_rows
+from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.schema.types.sql_types import BOOLEAN
+
+
+def apply(plan: Plan, statistics: Statistics) -> Plan:
+    """Rewrite every such EXISTS."""
+    changed: Plan = rewrite(plan, _changed)
+    return changed
+
+
+def _changed(expr: Expr) -> Expr | None:
+    if not isinstance(expr, Exists) or locks_rows(expr):
+        return None
+    match _unordered(expr.plan):
+        case Project() as query if query is not expr.plan:
+            return Exists(BOOLEAN, False, rewrite(query, _changed))
+        case Limit(child=child, limit=Expr() as count, offset=None) if isinstance(rows := _unordered(child), Project):
+            is_fixed = not used_rels(count) and not any(isinstance(part, Plan) for part in walk(count))
+            if is_fixed and gives_the_same(count) and (used_rels(rows) or is_observable(rows.exprs)):
+                template = "(limit_count({0}, 'LIMIT') != 0)"
+                has_room = Call(BOOLEAN, False, "allows_rows", template, (count,), strict=False, is_quick=True)
+                return Logical(BOOLEAN, False, "and", (has_room, Exists(BOOLEAN, False, rewrite(rows, _changed))))
+    return None
+
+
+def _unordered(plan: Plan) -> Plan:
+    while isinstance(plan, (Cut, Sort, Distinct)):
+        plan = plan.child
+    return plan
