@@ -16,7 +16,8 @@ MEETING: Final = 4
 VERDICT: Final = 5
 READ_MARK: Final = 6
 FENCE: Final = 7
-ENTRY_KINDS: Final = ("noop", "command", "config", "recovery", "meeting", "verdict", "read mark", "fence")
+REVOKE: Final = 8
+ENTRY_KINDS: Final = ("noop", "command", "config", "recovery", "meeting", "verdict", "read mark", "fence", "revoke")
 
 
 @dataclass(slots=True, unsafe_hash=True)
@@ -25,9 +26,9 @@ class Entry:
 
     term: int
     kind: int
-    """One of NOOP, COMMAND, CONFIG, RECOVERY, MEETING, VERDICT, READ_MARK, FENCE."""
+    """One of NOOP, COMMAND, CONFIG, RECOVERY, MEETING, VERDICT, READ_MARK, FENCE, REVOKE."""
     node_id: int
-    """Who proposed it (R4); the leader for entries of its own."""
+    """Who proposed it (R4); the leader for entries of its own; for REVOKE the node that loses its locks."""
     incarnation: int
     """The start of that node; for RECOVERY the incarnation that the mark is for."""
     number: int

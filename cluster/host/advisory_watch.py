@@ -4,7 +4,7 @@ An advisory lock protects work that certification cannot validate, so its holder
 is *in doubt* from the moment at which it has no lock server, gets another one, or notices that its process has stalled.
 A round trip to the current server ends the doubt. The statements of holders wait meanwhile. A holder is ended if:
 
-1. The server refuses to restore its lock.
+1. The server refuses to restore its lock, or the log ends the lock's epoch.
 2. The node gets another server after more than `GRACE_S` of doubt. An earlier server may have given the lock away.
 3. The node has had no server for `ABANDON_S`.
 4. The node leaves its cluster or stops.
@@ -13,10 +13,10 @@ A round trip to the current server ends the doubt. The statements of holders wai
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from exdbsql.cluster.locks.channel import Epoch
 from exdbsql.cluster.locks.server import GRACE_S
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.table import LockRequest, Owner
+from exdbsql.cluster.replica.lock_epochs import Epoch
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ADVISORY
 
 STALL_S: Final = 1.0

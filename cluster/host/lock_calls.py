@@ -5,7 +5,7 @@ from typing import cast
 
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.listener import Listener
-from exdbsql.cluster.locks.client import LockClient, SequenceCall
+from exdbsql.cluster.locks.client import CommitLocks, LockClient, SequenceCall
 from exdbsql.cluster.locks.table import LockInfo, LockRequest, Owner
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call, Request
@@ -56,6 +56,11 @@ class LockCalls:
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """Release the locks of a transaction or a session."""
         (self._put if session_ends else self._run)(None, LockClient.release, owner, session_ends)
+
+    def keep_in_doubt(self, commit: CommitLocks) -> None:
+        """Keep the locks of a commit whose outcome is unknown. Its session must call this before it releases any."""
+        holder = self.weak.holders.get(commit.owner)
+        self._put(None, LockClient.keep_in_doubt, commit, () if holder is None else holder.unregistered())
 
     def listing(self) -> list[LockInfo]:
         """The cluster-wide locks that this node's sessions hold or await."""

@@ -1,11 +1,12 @@
 """Runs the lock protocol (cluster/locks/) on a node's replica and transport."""
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
+from contextlib import suppress
 from typing import Any, Final
 
 from exdbsql.cluster.core.entries import COMMAND, Proposal
-from exdbsql.cluster.features import TABLE_LOCKS, MemberLevels
+from exdbsql.cluster.features import LOCK_EPOCHS, TABLE_LOCKS, MemberLevels
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.host.sequence_host import NodeSequenceHost
@@ -14,9 +15,10 @@ from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.weak import WeakLocks
+from exdbsql.cluster.replica.lock_epochs import Epoch, with_epoch
 from exdbsql.cluster.state_machine import Origin, SequenceStore
 from exdbsql.cluster.transport.frames import LOCKS
-from exdbsql.schema.errors import ClusterStoppedError
+from exdbsql.schema.errors import ClusterStoppedError, Error
 
 CONDITIONAL_BYTES: Final = 64 * 1024
 """The largest command that travels in a lock message. It delays the requests behind it."""
@@ -33,22 +35,30 @@ class NodeLockHost:
         self._sequences = sequences
         self._ready_loop = ready_loop
         self._replica, self._core = ready_loop.replica, ready_loop.replica.core
-        self.status_of = self._replica.transaction_status
+        self.status_of, self.first_epoch = self._replica.transaction_status, self._replica.first_epoch
         self._levels = levels
         self._term = self._term_start = 0
+        self.awaits_incarnation = False
+        """Whether `follow` has left out a node that is starting."""
         self.service = LockService(self._core.id, self, weak)
         self.advisory = AdvisoryWatch(self._core.id, self.service, self.now)
         ready_loop.proposals.submit_locked = self.submit
 
     def follow(self) -> None:
-        """Adapt to the current leader and connections."""
+        """Adapt to the current leader and connections.
+
+        A restarted node reclaims no locks. It is therefore served only when its former commits can no longer arrive.
+        """
         core, transport = self._core, self._ready_loop.transport
         if transport is None or self._ready_loop.ended:
             return
         leads = core.leader == core.id
         if leads and core.term != self._term:
             self._term, self._term_start = core.term, core.log.last_index
-        self.service.follow(core.term, serves=leads, peers=transport.up_peers() if leads else ())
+        nodes = [core.id, *transport.up_peers()] if leads else []
+        begun = [*filter(self._replica.has_begun, nodes)]
+        self.awaits_incarnation = begun != nodes
+        self.service.follow(core.term, serves=core.id in begun, peers=[one for one in begun if one != core.id])
         is_connected = core.leader == core.id or core.leader in transport.up_peers()
         self.advisory.look(reaches_leader=is_connected and core.has_quorum())
 
@@ -63,11 +73,16 @@ class NodeLockHost:
     def submit(self, command: bytes, locks: CommitLocks) -> int:
         """Propose a commit together with what it asks of the lock server. Return its number, or 0 if it is refused."""
         core, client = self._core, self.service.client
+        if locks.epoch is not None:
+            if locks.has_ended:  # the session may have released its locks
+                return 0
+            if self.has_epochs():
+                command = with_epoch(locks.epoch, command)
         if not locks.postponed:
-            number = self._replica.submit(command)
-            if not locks.has_ended:
-                client.release_after(locks.owner, Origin(core.id, core.incarnation, number))
-            return number
+            origin = locks.origin = Origin(core.id, core.incarnation, self._replica.submit(command))
+            if locks.releases and not locks.has_ended:
+                client.release_after(locks.owner, origin)
+            return origin.number
         epoch = self.service.epoch
         if epoch is None or epoch[0] != core.term or client.has_level_1_server or len(command) > CONDITIONAL_BYTES:
             return 0
@@ -85,6 +100,33 @@ class NodeLockHost:
         self._ready_loop.schedule_run()
         fields = Proposal(COMMAND, number, low, command)
         return self._replica.append_conditional(node_id, incarnation, fields, is_admitted)
+
+    def has_epochs(self) -> bool:
+        """Whether the log records the ends of lock epochs."""
+        return self._replica.feature_level >= LOCK_EPOCHS
+
+    def end_epochs(self, node_id: int, first: Epoch) -> bool:
+        """See :class:`LockHost`. A new leader knows the feature level only when it has applied the earlier terms."""
+        core = self._core
+        if (
+            core.term != first[0]
+            or core.applied < self._term_start
+            or not (core.leading.accepts() and core.has_quorum())
+        ):
+            return False
+        if self.has_epochs():
+            self._replica.append_revocation(node_id, first)
+            self._ready_loop.schedule_run()
+        return True
+
+    def settle(self, origin: Origin) -> bool:
+        """Return whether a proposal is settled. A withdrawn one is settled by the next entry of this node."""
+        replica = self._replica
+        if replica.can_be_passed_over(origin) and not replica.is_proposing:
+            with suppress(Error):  # the node is leaving, which ends its locks
+                replica.submit_read_mark()
+                self._ready_loop.schedule_run()
+        return replica.is_settled(origin)
 
     def close(self) -> None:
         """End all waits, and the holders of advisory locks."""
@@ -113,6 +155,18 @@ class NodeLockHost:
     def applied(self) -> int:
         """The log position that this node has applied."""
         return self._core.applied
+
+    def appended(self) -> int:
+        """The position of the last entry, which may not be committed yet."""
+        return self._core.log.last_index
+
+    def term(self) -> int:
+        """The latest term that this node knows."""
+        return self._core.term
+
+    def members(self) -> Collection[int]:
+        """The ids of the cluster's members."""
+        return self._core.configuration.ids()
 
     def position_for(self, node_id: int, at_least: int) -> int:
         """The commit index. A new leader does not know it yet, and assumes that its whole log is committed."""

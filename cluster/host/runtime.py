@@ -394,6 +394,8 @@ class Runtime:
             self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)
             self.reachability_transfer.look(loop.time())
             follow_demand(self, self._demand, loop.time())
+        elif self.locks.awaits_incarnation:
+            self.locks.follow()
         self.contention_transfer.look(loop.time())
         self.ready_loop.tend_disk()
         self.ready_loop.work()

@@ -5,6 +5,7 @@ from functools import partial
 
 from exdbsql.cluster.core.entries import COMMAND
 from exdbsql.cluster.host.ready_loop import ReadyLoop
+from exdbsql.cluster.replica.lock_epochs import split_epoch
 from exdbsql.cluster.state_machine import SequenceStore
 
 
@@ -35,7 +36,7 @@ class NodeSequenceHost:
         log, applied = self._core.log, self._core.applied
         for index in range(max(self._scanned, applied) + 1, log.last_index + 1):
             entry = log.entry(index)
-            if entry.kind == COMMAND and self._store.may_change(entry.data):
+            if entry.kind == COMMAND and self._store.may_change(split_epoch(entry.data)[1]):
                 self._last_change = index
         self._scanned = log.last_index
         return self._last_change <= applied

@@ -4,11 +4,10 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Final
 
+from exdbsql.cluster.replica.lock_epochs import Epoch
 from exdbsql.schema.types import codec
 
 Message = tuple[Any, ...]
-Epoch = tuple[int, int]
-"""The leader's term and a serial number. A channel replaces those of lower epochs."""
 
 RESEND_TICKS: Final = 3
 
@@ -19,7 +18,8 @@ _ARRAY: Final = b"\xdd"
 class Channel:
     """One end of a channel. A packet holds the epoch, an acknowledgement, a sequence number and data.
 
-    The data is a message, or an array of messages if the peer accepts `batches`.
+    The data is a message, or an array of messages if the peer accepts `batches`. A channel replaces those of lower
+    epochs.
 
     Attributes:
         is_due: whether a queued message should leave in this turn. The others leave with it, or at the next tick.

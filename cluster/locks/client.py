@@ -5,18 +5,45 @@ it sees what the previous holder committed.
 
 The server releases the locks of a commit as soon as its own node has applied that commit. The session's RELEASE then
 only confirms it, and waits for other messages to the server.
+
+A session can stop waiting for a commit that may still take effect. The client then holds copies of its locks under
+another owner, until the log has settled that commit.
 """
 
 from collections.abc import Callable, Collection, Hashable, Sequence
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.sequences import UNORDERED, Drawn, Ticket
 from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, LockTable, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
+from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.state_machine import Origin
+from exdbsql.schema.base.lock_modes import RELATIONS
+
+_IN_DOUBT: Final = 2**62
+"""Added to the number of an in-doubt proposal, it gives the session number under which its locks are held."""
+
+
+class NodeLog(Protocol):
+    """The replicated log as a lock client uses it."""
+
+    def applied(self) -> int:
+        """The log position that this node has applied."""
+
+    def term(self) -> int:
+        """The latest term that this node knows."""
+
+    def first_epoch(self) -> Epoch:
+        """This node's first lock epoch that the applied log has not ended."""
+
+    def status_of(self, origin: Origin) -> str:
+        """Whether a proposal is "committed", "void" or still "unknown" on this node."""
+
+    def settle(self, origin: Origin) -> bool:
+        """Return whether a proposal of this node is settled. If it is not, make sure that the log will settle it."""
 
 
 class SequenceCall(NamedTuple):
@@ -42,13 +69,18 @@ class CommitLocks:
 
     Attributes:
         postponed: locks that the transaction has not taken, and that must be free when the commit enters the log.
-            If there are none, the commit releases the locks that the transaction holds.
+        releases: whether the server releases the transaction's locks when it applies the commit.
+        epoch: the epoch in which the transaction began to lock, or None if the commit does not depend on its locks.
         has_ended: whether the session has stopped waiting for the commit. Its locks may then be of a later transaction.
+        origin: the proposal, once the node has made it.
     """
 
     owner: Owner
     postponed: Sequence[LockRequest] = ()
+    releases: bool = True
+    epoch: Epoch | None = None
     has_ended: bool = False
+    origin: Origin | None = None
 
 
 class LockClient:
@@ -58,25 +90,25 @@ class LockClient:
         guarded: the spaces in which optimistic commits must take locks. Any thread may read it.
         has_level_1_server: whether the server knows neither weak locks nor requests of several parts.
         awaits_position: whether `advance` may have work.
-        on_lost: called with a lock that a new server has refused, before the client forgets it.
+        epoch: the epoch of a lock that is taken now. It follows the connection once the node knows which tables are
+            contested. Any thread may read it.
+        on_lost: called with a lock that has been revoked, before the client forgets it.
     """
 
-    def __init__(
-        self,
-        node_id: int,
-        send: Callable[[Message, bool], None],
-        applied: Callable[[], int],
-        status_of: Callable[[Origin], str],
-        weak: WeakLocks,
-    ) -> None:
-        """`send` gets a message and whether it is urgent. `status_of` is `Replica.transaction_status`."""
+    def __init__(self, node_id: int, send: Callable[[Message, bool], None], log: NodeLog, weak: WeakLocks) -> None:
+        """`send` gets a message and whether it is urgent."""
+        self.epoch = self._connection = NO_EPOCH
+        self._first_epoch = NO_EPOCH
+        """The locks of earlier epochs have been forgotten."""
+        self._refused_in = NO_EPOCH
+        """The latest connection on which the server has refused a reclaimed lock."""
         self.guarded: frozenset[Space] = frozenset()
         self.has_level_1_server = self.awaits_position = False
         self.on_lost: Callable[[LockRequest], None] = lambda request: None
         self._node_id = node_id
         self._send = send
-        self._applied = applied
-        self._status_of = status_of
+        self._log = log
+        self._applied = log.applied
         self._weak = weak
         self._count = 0
         self._pending: dict[Owner, tuple[int, tuple[LockRequest, ...]]] = {}
@@ -86,6 +118,11 @@ class LockClient:
         self._committing: dict[Owner, Origin | None] = {}
         """The proposals that end transactions, or None if the server will not release all their locks by itself."""
         self._held = LockTable()
+        self._in_doubt: dict[Owner, Origin] = {}
+
+    def has_ended(self, epoch: Epoch) -> bool:
+        """Whether this node knows that locks of an epoch are lost. Any thread may call it."""
+        return epoch < self._refused_in or epoch < self._log.first_epoch()
 
     def acquire(self, *requests: LockRequest) -> None:
         """Request locks of one owner in one message. `notify` of the first request receives the outcome."""
@@ -101,6 +138,38 @@ class LockClient:
         if not self.has_level_1_server:
             self._committing[owner] = origin
             self._send((messages.RELEASE_AFTER, owner[1], origin.incarnation, origin.number), True)
+
+    def keep_in_doubt(self, commit: CommitLocks, weak: Collection[tuple[int, int]]) -> None:
+        """Keep the locks of a commit for which its session no longer waits. `weak` has its table ids and modes."""
+        if commit.origin is None or self.has_level_1_server or self._log.settle(commit.origin):
+            return
+        owner = (self._node_id, _IN_DOUBT + commit.origin.number)
+        copies = [LockRequest(owner, RELATIONS, {table}, mode) for table, mode in weak]
+        copies += [
+            LockRequest(owner, held.space, held.keys, held.mode)
+            for held in self._held.held()
+            if held.owner == commit.owner
+        ]
+        for request in copies:
+            self._held.grant(request)
+        self._in_doubt[owner], self._committing[owner] = commit.origin, None
+        self._send((messages.RECLAIM_COMMITTING, tuple(map(self._encode, copies))), True)
+
+    def tick(self) -> None:
+        """Give up the locks of ended epochs and of settled commits."""
+        self._forget_revoked()
+        for owner, origin in list(self._in_doubt.items()):
+            if self._log.settle(origin):
+                del self._in_doubt[owner]
+                self.release(owner)
+
+    def _forget_revoked(self) -> None:
+        """A new revocation ends all held locks, because the grants of later epochs wait until it is applied."""
+        if (first := self._log.first_epoch()) > self._first_epoch:
+            self._first_epoch = first
+            for request in list(self._held.held()):
+                self.on_lost(request)
+            self._held = LockTable()
 
     def commit_if_free(self, requests: Sequence[LockRequest], proposal: Message) -> None:
         """Send a proposal that depends on free locks. The log has the answer."""
@@ -133,7 +202,7 @@ class LockClient:
         self._withdraw(owner)
         self._held.release(owner, session_ends)
         origin = self._committing.pop(owner, None)
-        is_urgent = origin is None or session_ends or self._status_of(origin) != "committed"
+        is_urgent = origin is None or session_ends or self._log.status_of(origin) != "committed"
         self._send((messages.RELEASE, owner[1], session_ends, self._applied()), is_urgent)
 
     def _withdraw(self, owner: Owner) -> None:
@@ -147,19 +216,20 @@ class LockClient:
 
     def listing(self) -> list[LockInfo]:
         """The locks that this node's sessions hold or await, except granted leases."""
-        awaited = (request for _, requests in self._pending.values() for request in requests)
+        awaited = (
+            request for _, requests in (*self._pending.values(), *self._unapplied.values()) for request in requests
+        )
         return self._held.listing() + describe(awaited, granted=False)
 
-    def connect(self, *, to_level_1: bool = False) -> None:
+    def connect(self, epoch: Epoch, *, to_level_1: bool = False) -> None:
         """Send the held locks and the pending requests to a new server."""
-        self.has_level_1_server, self._contested = to_level_1, None
+        self.has_level_1_server, self._contested, self._connection = to_level_1, None, epoch
+        self._forget_revoked()
         if to_level_1:
             self._weak.keep_contested((), cluster_wide=True)
         while self._unapplied:  # the new leader's log may never reach their positions
             owner, entry = self._unapplied.popitem()
             self._pending[owner] = entry
-            for request in entry[1]:
-                self._held.unlock(request)
         self._reclaim()
         for _, requests in list(self._pending.values()):
             self.acquire(*requests)
@@ -204,6 +274,7 @@ class LockClient:
                 self._report(serial, frozenset(tables), position)
             case (messages.LOST, fields):
                 request = messages.from_wire(self._node_id, fields)
+                self._refused_in = self._connection
                 self.on_lost(request)
                 self._held.unlock(request)
             case _:
@@ -221,13 +292,29 @@ class LockClient:
         self.advance()
 
     def _settle(self, requests: tuple[LockRequest, ...], outcome: int, position: int) -> None:
-        for request in requests if outcome == GRANTED else ():
+        if outcome != GRANTED:
+            requests[0].notify(outcome)
+        elif self._has_reached(position):
+            self._grant(requests)
+        else:
+            self._unapplied[requests[0].owner], self.awaits_position = (position, requests), True
+
+    def _has_reached(self, position: int) -> bool:
+        """Whether this node has applied the server's log up to a position, and the connection's epoch has not ended.
+
+        In a later term, the node may have applied other entries at these positions.
+        """
+        if position > self._applied() or self._log.term() > self._connection[0]:
+            return False
+        self._forget_revoked()
+        return self._connection >= self._first_epoch
+
+    def _grant(self, requests: tuple[LockRequest, ...]) -> None:
+        self.epoch = self._connection
+        for request in requests:
             if not request.lease_s:
                 self._held.grant(request)
-        if position > self._applied():
-            self._unapplied[requests[0].owner], self.awaits_position = (position, requests), True
-        else:
-            requests[0].notify(outcome)
+        requests[0].notify(GRANTED)
 
     def _settle_call(
         self, call: SequenceCall, notify: Callable[[object], object], answer: Message | int, position: int | None
@@ -247,12 +334,11 @@ class LockClient:
 
     def advance(self) -> None:
         """Report the grants, and end the contests, whose position has been applied."""
-        applied = self._applied()
-        if self._contested is not None and self._contested[0] <= applied:
+        if self._contested is not None and self._has_reached(self._contested[0]):
             self._weak.keep_contested(self._contested[1], cluster_wide=True)
-            self._contested = None
+            self._contested, self.epoch = None, self._connection
         for owner, (position, requests) in list(self._unapplied.items()):
-            if position <= applied:
+            if self._has_reached(position):
                 del self._unapplied[owner]
-                requests[0].notify(GRANTED)
+                self._grant(requests)
         self.awaits_position = bool(self._unapplied) or self._contested is not None

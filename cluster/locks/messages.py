@@ -31,7 +31,7 @@ GUARDED: Final = 5
 OUTCOME: Final = 6
 """From the server: a session number, a request number, the outcome and the commit index."""
 LOST: Final = 7
-"""From the server: a reclaimed lock that another session has acquired."""
+"""From the server: a reclaimed lock that another session may have held meanwhile."""
 
 # These messages need the feature level TABLE_LOCKS.
 ACQUIRE_ALL: Final = 8
@@ -50,7 +50,7 @@ DRAWN: Final = 13
 RELEASE_AFTER: Final = 14
 """A session number, and the incarnation and number of the proposal that ends its transaction if it commits."""
 RECLAIM_COMMITTING: Final = 15
-"""It precedes RECLAIM, with the locks that an earlier server may have released after RELEASE_AFTER."""
+"""Locks of commits under way, which are granted without a check. A server may have released them after RELEASE_AFTER."""
 COMMIT_IF_FREE: Final = 16
 """Lock requests, and a proposal that the leader appends only if none of them would wait. No lock is taken."""
 

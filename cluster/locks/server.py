@@ -1,7 +1,8 @@
 """The lock server, which runs on the leader and keeps its state in memory.
 
-A new server starts with a grace period, in which the connected nodes reclaim the locks of their sessions. The locks of
-a node that disconnects are released.
+A node is *absent* from the start of a server, or from a disconnection, until it reclaims the locks of its sessions. A
+new server serves no request while it does not know the locks of an absent node. If a node stays absent too long, the
+server revokes its locks: it ends their epoch in the log, and later grants name the position of that entry (R16).
 
 The first strong request for a table asks all nodes for their weak locks on it (:mod:`.weak`). Until a node answers, a
 placeholder lock in its name blocks the request.
@@ -21,13 +22,19 @@ from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.sequences import UNORDERED, Answer, Drawn, SequenceServer
 from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable, Owner, Space
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.base.lock_modes import ADVISORY, OBJECT_LOCKS, RELATIONS, UNREPORTED
+from exdbsql.schema.base.lock_modes import ADVISORY, RELATIONS, UNREPORTED
 
 GRACE_S: Final = 2.0
-"""The longest wait for the nodes to reclaim their locks."""
+"""How long a connected node has to reclaim its locks."""
 
-LINGER_S: Final = GRACE_S + 0.5
-"""How long the advisory locks of a disconnected node stay unavailable. By then, their holders no longer rely on them."""
+RECONNECT_S: Final = 0.8
+"""How long a node has to connect again. An optimistic commit waits slightly longer for its locks."""
+
+FIRST_CONNECT_S: Final = 0.3
+"""How long a new server waits for a member to connect. It is short, because a failed leader delays all locks so long."""
+
+LINGER_S: Final = GRACE_S + 0.5 - RECONNECT_S
+"""How long revoked advisory locks stay unavailable. By then, their holders no longer rely on them."""
 
 
 class LeaderLog(Protocol):
@@ -35,6 +42,12 @@ class LeaderLog(Protocol):
 
     def applied(self) -> int:
         """The log position that this node has applied."""
+
+    def appended(self) -> int:
+        """The position of the last entry, which may not be committed yet."""
+
+    def has_epochs(self) -> bool:
+        """Whether the log records the ends of lock epochs."""
 
     def position_for(self, node_id: int, at_least: int) -> int:
         """Return the position that a node must apply before it uses a lock, and make sure that it can do so soon."""
@@ -76,10 +89,15 @@ class LockServer:
         self.committing: dict[Owner, Origin] = {}
         self.requests: Counter[int] = Counter()
         self._examined_at = 0
-        self._grace_ends = now + GRACE_S
         self._released_at = 0
         """The last known position of a commit that a new holder must see."""
         self._awaited = set(nodes)
+        """The absent nodes whose locks are unknown."""
+        self._absent = dict.fromkeys(sorted(self._awaited), now + FIRST_CONNECT_S)
+        """The times at which the absent nodes lose their locks."""
+        self._reclaiming: dict[int, list[Message]] = {}
+        """The connected nodes whose RECLAIM has yet to arrive, and their messages that precede it."""
+        self._without_weak_locks: set[int] = set()
         self._deferred: list[tuple[int, Message]] = []
         self._announced: tuple[Space, ...] = ()
         self._reporters: set[int] = set()
@@ -89,29 +107,70 @@ class LockServer:
     def connect(self, node_id: int, *, has_weak_locks: bool = True) -> None:
         """Send the first messages to a node."""
         self._send(node_id, (messages.GUARDED, self._announced))
+        self._reclaiming[node_id] = []
         if has_weak_locks:
-            self._reporters.add(node_id)
-            if not self._awaited:
-                self._ask([node_id], self._contested)
+            self._without_weak_locks.discard(node_id)
+        else:
+            self._without_weak_locks.add(node_id)
+        if node_id in self._absent:
+            self._absent[node_id] = self.table.now + GRACE_S
 
     def disconnect(self, node_id: int) -> None:
-        """Release the locks of a node."""
-        self._reporters.discard(node_id)
-        self._deferred = [entry for entry in self._deferred if entry[0] != node_id]
-        self.committing = {owner: origin for owner, origin in self.committing.items() if owner[0] != node_id}
-        for held in list(self.table.held()):
-            if held.owner[0] == node_id and held.space[0] == ADVISORY:
-                self.table.grant(LockRequest((-1, node_id), held.space, held.keys, held.mode, lease_s=LINGER_S))
-        self.table.release_node(node_id)
+        """Withdraw the requests of a node. It keeps its locks for `RECONNECT_S`."""
+        if self._reclaiming.pop(node_id, None) is None or node_id in self._absent:
+            self._absent[node_id] = self.table.now + RECONNECT_S
+        self.table.withdraw_node(node_id)
         if self.sequences is not None:
             self.sequences.withdraw_node(node_id)
             self.sequences.return_all()  # the nodes may be stopping one by one, and a return needs a quorum
-        self._stop_awaiting({node_id})
+
+    def overdue(self) -> list[int]:
+        """The absent nodes whose time has passed."""
+        return [node_id for node_id, deadline in self._absent.items() if deadline <= self.table.now]
+
+    def revoke(self, node_id: int) -> None:
+        """Release the locks of an absent node. The caller has ended their epoch in the log."""
+        advisory = [held for held in self.table.held() if held.owner[0] == node_id and held.space[0] == ADVISORY]
+        self._end_absence(node_id)
+        with self.table.replacing_node(node_id):
+            for held in advisory:
+                self.table.grant(LockRequest((-1, node_id), held.space, held.keys, held.mode, lease_s=LINGER_S))
+        self._stop_awaiting(node_id)
+
+    def _reclaim(self, node_id: int, held: list[LockRequest]) -> None:
+        """Replace the locks of a node by those that it reports, unless they have been revoked.
+
+        With epochs, reclaimed locks conflict only if an earlier server has revoked one of them. Both are granted,
+        because the log knows which holder may commit.
+        """
+        is_in_time, preceding = node_id in self._absent, self._reclaiming.get(node_id, ())
+        self._end_absence(node_id)
+        with self.table.replacing_node(node_id):
+            for request in held:
+                if is_in_time and (self._log.has_epochs() or not self.table.is_held_by_others(request)):
+                    self.table.guard(request)
+                    self.table.grant(request)
+                else:
+                    self._send(node_id, (messages.LOST, messages.to_wire(request)))
+            for message in preceding:
+                self.receive(node_id, message)
+            if node_id not in self._without_weak_locks:
+                self._reporters.add(node_id)
+                if not self._awaited:
+                    self._ask([node_id], self._contested)
+        self._stop_awaiting(node_id)
+
+    def _end_absence(self, node_id: int) -> None:
+        """Forget a node's last connection. Its commits may be anywhere in the log, and the next holders must see them."""
+        self._released_at = max(self._released_at, self._log.appended())
+        self._absent.pop(node_id, None)
+        self._reclaiming.pop(node_id, None)
+        self._reporters.discard(node_id)
+        self._deferred = [entry for entry in self._deferred if entry[0] != node_id]
+        self.committing = {owner: origin for owner, origin in self.committing.items() if owner[0] != node_id}
 
     def tick(self) -> None:
         """Handle timeouts."""
-        if self.table.now >= self._grace_ends:
-            self._stop_awaiting(set(self._awaited))
         self.table.expire()
         if self.sequences is not None:
             self.sequences.tick()
@@ -163,15 +222,17 @@ class LockServer:
         match message:
             case (messages.RECLAIM, held, applied):
                 self._note_applied(applied)
-                for fields in held:
-                    request = messages.from_wire(node_id, fields)
-                    is_late = request.mode & OBJECT_LOCKS and node_id not in self._awaited  # others may have held it
-                    if is_late or self.table.acquire(request) != GRANTED:
-                        self._send(node_id, (messages.LOST, fields))
-                self._stop_awaiting({node_id})
+                self._reclaim(node_id, [messages.from_wire(node_id, fields) for fields in held])
+            case (messages.RECLAIM_COMMITTING, _) if node_id in self._reclaiming:
+                self._reclaiming[node_id].append(message)
             case _ if self._awaited:
                 is_first = message[0] == messages.RECLAIM_COMMITTING
                 self._deferred.insert(0 if is_first else len(self._deferred), (node_id, message))
+            case _:
+                self._serve(node_id, message)
+
+    def _serve(self, node_id: int, message: Message) -> None:
+        match message:
             case (messages.ACQUIRE, number, fields):
                 self._acquire(number, [messages.from_wire(node_id, fields)])
             case (messages.ACQUIRE_ALL, number, (first, *rest)):
@@ -251,11 +312,11 @@ class LockServer:
         position = self._log.position_for(node_id, self._released_at) if outcome == GRANTED else 0
         self._send(node_id, (messages.OUTCOME, session, number, outcome, position))
 
-    def _stop_awaiting(self, nodes: set[int]) -> None:
+    def _stop_awaiting(self, node_id: int) -> None:
         was_waiting = bool(self._awaited)
-        self._awaited -= nodes
+        self._awaited.discard(node_id)
         if was_waiting and not self._awaited:
             self._contested = self.table.strong_tables()
             self._ask(self._reporters, self._contested)
         while self._deferred and not self._awaited:
-            self.receive(*self._deferred.pop(0))
+            self._serve(*self._deferred.pop(0))

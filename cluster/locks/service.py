@@ -1,29 +1,35 @@
 """Connects a node's lock client to the current lock server, and runs the server while the node leads.
 
-The leader opens a channel to each connected node that supports locks. If the leader itself does not support them, each
-node serves its own sessions, and certification resolves the conflicts between nodes.
+The leader opens a channel to each connected node. Each channel has a new epoch, and a revocation closes it.
 """
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from typing import Any, Final, Protocol
 
-from exdbsql.cluster.locks.channel import Channel, Epoch, Message
-from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.channel import Channel, Message
+from exdbsql.cluster.locks.client import LockClient, NodeLog
 from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.server import LeaderLog, LockServer
 from exdbsql.cluster.locks.weak import WeakLocks
+from exdbsql.cluster.replica.lock_epochs import Epoch
 from exdbsql.schema.errors import ProtocolError
 
 _PACKET: Final = [int, int, int, int, bytes]
 
 
-class LockHost(LeaderLog, Protocol):
+class LockHost(LeaderLog, NodeLog, Protocol):
     """The node services that :class:`LockService` uses."""
 
     def now(self) -> float:
         """A monotonic time in seconds."""
+
+    def members(self) -> Collection[int]:
+        """The ids of the cluster's members."""
+
+    def end_epochs(self, node_id: int, first: Epoch) -> bool:
+        """Append the entry that ends a node's epochs before `first`. Return False if its locks must stay for now."""
 
     def has_weak_locks(self, node_id: int) -> bool:
         """Whether a node knows weak table locks and all row lock modes."""
@@ -39,7 +45,7 @@ class LockService:
     """One node's part in the lock protocol. Call `flush` at the end of each turn."""
 
     def __init__(self, node_id: int, host: LockHost, weak: WeakLocks) -> None:
-        self.client = LockClient(node_id, self._to_server, host.applied, host.status_of, weak)
+        self.client = LockClient(node_id, self._to_server, host, weak)
         self.server: LockServer | None = None
         self._node_id = node_id
         self._host = host
@@ -67,10 +73,11 @@ class LockService:
             return
         if self.server is None:
             self._upstream = None
-            host, nodes = self._host, [self._node_id, *peers]
+            host, nodes = self._host, [self._node_id, *peers, *self._host.members()]
             self.server = LockServer(host.now(), nodes, self._to_client, host, host.sequence_server(term))
             self.server.connect(self._node_id)
-            self.client.connect()
+            self.client.connect((term, 0))
+        self.server.table.now = self._host.now()
         for gone in self._clients.keys() - peers:
             self.peer_lost(gone)
         for peer in peers:
@@ -92,7 +99,7 @@ class LockService:
             self._upstream = None
 
     def peer_lost(self, node_id: int) -> None:
-        """Release the locks of a disconnected node."""
+        """Close the channel to a disconnected node."""
         if self._clients.pop(node_id, None) is not None and self.server is not None:
             self.server.table.now = self._host.now()
             self.server.disconnect(node_id)
@@ -101,11 +108,16 @@ class LockService:
 
     def tick(self) -> None:
         """Handle timeouts. Call it about ten times a second."""
+        self.client.tick()
         for channel in (self._upstream, *self._clients.values()):
             if channel is not None:
                 channel.tick()
         if self.server is not None:
             self.server.table.now = self._host.now()
+            for node_id in self.server.overdue():
+                if self._host.end_epochs(node_id, (self._term, self._serial + 1)):
+                    self._clients.pop(node_id, None)  # `follow` opens a channel of a new epoch
+                    self.server.revoke(node_id)
             self.server.tick()
             self._is_due = True
             self.flush()
@@ -132,7 +144,7 @@ class LockService:
         opens = epoch[0] == self._term and content[:2] == [0, 1]  # the first packet of a server
         if opens and (self._upstream is None or epoch > self._upstream.epoch):
             self._upstream = self._channel(sender, epoch)
-            self.client.connect(to_level_1=not self._host.has_weak_locks(sender))
+            self.client.connect(epoch, to_level_1=not self._host.has_weak_locks(sender))
         if self._upstream is not None and epoch == self._upstream.epoch:
             for message in self._upstream.receive(*content):
                 self.client.receive(message)

@@ -13,6 +13,7 @@ a waiting request advances or a node reports its weak locks, are detected by `ex
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from itertools import takewhile
 from typing import Any, Final, NamedTuple
@@ -166,10 +167,7 @@ class LockTable:
 
     def acquire(self, request: LockRequest) -> int:
         """Return GRANTED, BUSY, DEADLOCK or WAITING. After WAITING, the caller sets `request.notify`."""
-        if request.mode == PRIORITY:
-            self._guard_priority(request.space, request.keys)
-        elif request.mode & GUARDING or (request.is_strong and request.mode & EXPLICIT):
-            self.guarded[request.space] = self.now + GUARD_S
+        self.guard(request)
         if self._waiting or request.space in self._held:
             self._waiting.pop(request.owner, None)  # `acquire_all` continues while the last request is being granted
             request.blocker = self._blocker(request)
@@ -232,7 +230,18 @@ class LockTable:
         """Whether a blocked request is refused. One that must not wait still awaits the reports of the nodes."""
         if request.waits:
             return False
-        return any(hold[1] != UNREPORTED for hold in self._holders(request)) or bool(self._ahead(request))
+        return self.is_held_by_others(request) or bool(self._ahead(request))
+
+    def is_held_by_others(self, request: LockRequest) -> bool:
+        """Whether another owner is known to hold a conflicting lock."""
+        return any(hold[1] != UNREPORTED for hold in self._holders(request))
+
+    def guard(self, request: LockRequest) -> None:
+        """Oblige optimistic commits to take locks where they could conflict with a request."""
+        if request.mode == PRIORITY:
+            self._guard_priority(request.space, request.keys)
+        elif request.mode & GUARDING or (request.is_strong and request.mode & EXPLICIT):
+            self.guarded[request.space] = self.now + GUARD_S
 
     def _guard_priority(self, space: Space, keys: set[Hashable]) -> None:
         by_key = ALL not in keys and len(self.guarded) + len(keys) <= MAX_KEY_GUARDS
@@ -271,11 +280,25 @@ class LockTable:
             self._waiting.pop(owner, None)
             self._wake(owner)
 
-    def release_node(self, node_id: int) -> None:
-        """Release everything that the sessions of a node hold or await."""
-        for owner in [*reversed(self._waiting), *self._owned]:
-            if owner[0] == node_id:
-                self.release(owner, session_ends=True)
+    def withdraw_node(self, node_id: int) -> None:
+        """Withdraw the waiting requests of a node's sessions."""
+        owners = [owner for owner in self._waiting if owner[0] == node_id]
+        for owner in owners:
+            del self._waiting[owner]
+        for owner in owners:
+            self._wake(owner)
+
+    @contextmanager
+    def replacing_node(self, node_id: int) -> Iterator[None]:
+        """Release the locks of a node. Waiting requests see only the outcome, with the locks that the block grants."""
+        self.withdraw_node(node_id)
+        owners = [owner for owner in self._owned if owner[0] == node_id]
+        for owner in owners:
+            for space, hold in list(self._owned[owner]):
+                self._drop(space, hold)
+        yield
+        for owner in owners:
+            self._wake(owner)
 
     def expire(self) -> None:
         """End the leases, bounded waits and guards whose time has passed."""

@@ -1,4 +1,4 @@
-"""Replicated state other than commands: barriers, cluster stop, exchange verdicts and the feature level.
+"""Replicated state other than commands: barriers, cluster stop, exchange verdicts, lock epochs and the feature level.
 
 Only log entries change this state, so it is identical on all nodes (R2).
 
@@ -9,6 +9,7 @@ Only log entries change this state, so it is identical on all nodes (R2).
   entry that stops the cluster. On durable nodes it stops only the requesting incarnations; later ones continue from the
   same log.
 - Verdict: the first verdict for an operation decides (R11), and later proposals receive it as their result.
+- Lock epochs: a REVOKE entry ends the earlier epochs of a node (:mod:`.lock_epochs`).
 - Feature level: the highest activated level applies (cluster/features.py).
 """
 
@@ -16,9 +17,10 @@ from typing import Any, Final
 
 import msgpack
 
-from exdbsql.cluster.core.entries import COMMAND, CONFIG, ENTRY_KINDS, FENCE, MEETING, VERDICT, Entry
+from exdbsql.cluster.core.entries import COMMAND, CONFIG, ENTRY_KINDS, FENCE, MEETING, REVOKE, VERDICT, Entry
 from exdbsql.cluster.core.message_codec import configuration_from_wire
 from exdbsql.cluster.features import SUPPORTED_LEVEL
+from exdbsql.cluster.replica.lock_epochs import EPOCH, Epoch
 from exdbsql.schema.errors import ProtocolError
 
 KEPT_VERDICTS: Final = 10_000
@@ -84,12 +86,14 @@ def check_entries(entries: tuple[Entry, ...]) -> None:
                 configuration_from_wire(msgpack.unpackb(entry.data))
             except (ValueError, TypeError) as error:  # msgpack's are among these
                 raise ProtocolError(f"a list of members in the log cannot be read: {error}") from None
+        elif kind == REVOKE and len(entry.data) != EPOCH.size:
+            raise ProtocolError(f"a lock epoch in the log cannot be read: {entry.data!r:.40}")
         elif not 0 <= kind < len(ENTRY_KINDS) or (kind in CHECKED and not is_sound(kind, entry.data)):
             raise ProtocolError(f"an entry of the log cannot be read: kind {kind}, {entry.data!r:.40}")
 
 
 class Agreements:
-    """Barriers, stop requests, verdicts and the feature level, as of the applied index."""
+    """Barriers, stop requests, verdicts, lock epochs and the feature level, as of the applied index."""
 
     def __init__(self) -> None:
         self.inside: dict[tuple[int, int], list[int]] = {}
@@ -98,6 +102,8 @@ class Agreements:
         self.stopped: dict[int, int] = {}
         """Node -> its last incarnation that a common stop has ended."""
         self.verdicts: dict[str, bool] = {}
+        self.first_epochs: dict[int, Epoch] = {}
+        """Node -> its first lock epoch that has not ended."""
         self.feature_level = 0
 
     def activate(self, entry: Entry) -> bool:
@@ -177,6 +183,7 @@ class Agreements:
             [[i, *e] for i, e in sorted(self.asked_to_stop.items())],
             sorted(self.stopped.items()),
             [[operation, commit] for operation, commit in self.verdicts.items()],
+            *([node_id, *epoch] for node_id, epoch in sorted(self.first_epochs.items())),
         ]
 
     @classmethod
@@ -191,4 +198,5 @@ class Agreements:
         made.asked_to_stop = {i: (inc, number) for i, inc, number in wire[1]}
         made.stopped = dict(wire[2])
         made.verdicts = dict(wire[3])
+        made.first_epochs = {node_id: (term, serial) for node_id, term, serial in wire[4:]}
         return made

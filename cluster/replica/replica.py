@@ -24,6 +24,7 @@ from exdbsql.cluster.core.entries import (
     MEETING,
     READ_MARK,
     RECOVERY,
+    REVOKE,
     VERDICT,
     Append,
     Entry,
@@ -51,6 +52,7 @@ from exdbsql.cluster.replica.agreements import (
 )
 from exdbsql.cluster.replica.deduplication import Deduplicator
 from exdbsql.cluster.replica.fencing import OwnIncarnation
+from exdbsql.cluster.replica.lock_epochs import EPOCH, NO_EPOCH, Epoch, locks_lost, split_epoch
 from exdbsql.cluster.replica.outbox import Outbox, batches
 from exdbsql.cluster.replica.outcomes import OutcomeCheck
 from exdbsql.cluster.replica.status import QuorumCount, ReplicaStatus, count_of, status_of
@@ -254,6 +256,11 @@ class Replica:
             core.leading.expect(node_id)
         return core.log.last_index
 
+    def append_revocation(self, node_id: int, first: Epoch) -> None:
+        """End the lock epochs of a node that precede `first`. This node must lead."""
+        self._dirty = True
+        self.core.append(Entry(self.core.term, REVOKE, node_id, 0, 0, 0, EPOCH.pack(*first)))
+
     def hasten(self, node_id: int, index: int) -> bool:
         """If this node leads, tell a follower as soon as `index` is committed. Return whether it has yet to hear."""
         progress = self.core.leading.progress.get(node_id)
@@ -336,6 +343,21 @@ class Replica:
         status = self._duplicates.status(origin)
         # what came after this node was to leave is settled, and was not applied here: who has applied it knows how it ended
         return "unknown" if self._missed and status == "void" else status
+
+    @property
+    def is_proposing(self) -> bool:
+        """Whether this node waits for the outcome of a proposal."""
+        return bool(self._outbox.unsettled)
+
+    def has_begun(self, node_id: int) -> bool:
+        """Whether the applied log has ended all earlier incarnations of this node or of a connected one."""
+        core = self.core
+        incarnation = core.incarnation if node_id == core.id else core.present.get(node_id, 0)
+        return self._duplicates.may_propose(node_id, incarnation)
+
+    def is_settled(self, origin: Origin) -> bool:
+        """Whether a proposal has been applied, or never will be."""
+        return self._duplicates.settled(origin)
 
     def can_be_passed_over(self, origin: Origin) -> bool:
         """Whether this is a proposal of this node that it has given up, and that its next entry in the log would
@@ -425,6 +447,10 @@ class Replica:
         """The feature level that the applied log has activated. Any thread may read it."""
         return self._agreements.feature_level
 
+    def first_epoch(self) -> Epoch:
+        """This node's first lock epoch that the applied log has not ended. Any thread may call it."""
+        return self._agreements.first_epochs.get(self.core.id, NO_EPOCH)
+
     def quorum_report(self) -> QuorumCount:
         """The current quorum arithmetic."""
         return count_of(self.core)
@@ -509,6 +535,8 @@ class Replica:
                 self._agreements.started_again(entry.node_id, entry.incarnation)
             elif entry.kind == FENCE:
                 self._fence(index, entry)
+            elif entry.kind == REVOKE:
+                self._agreements.first_epochs[entry.node_id] = EPOCH.unpack(entry.data)
             elif entry.number:
                 self._apply_own(index, entry)
             core.applied = index
@@ -540,7 +568,9 @@ class Replica:
             self._machine_level = self._agreements.feature_level
             self._machine.use_level(self._machine_level)
         origin = _of_fields(Origin, (entry.node_id, entry.incarnation, entry.number))
-        result = self._machine.apply(index, origin, entry.data)
+        epoch, command = split_epoch(entry.data)
+        has_lost_locks = epoch is not None and epoch < self._agreements.first_epochs.get(entry.node_id, NO_EPOCH)
+        result = locks_lost() if has_lost_locks else self._machine.apply(index, origin, command)
         if result is not None and self._has_hash():
             self._check.hash.add(index, result)
         self._duplicates.record(entry, result is None or not isinstance(result, Exception))

@@ -107,12 +107,14 @@ class LockNeeds:
         length: the length of the undo log up to which written rows have been added.
         earlier: the position of the locks of earlier attempts, until they are released.
         attempt: the number of the attempt.
+        has_locked: whether the attempt has taken some of its locks.
+        start: the length of the undo log before the statement.
         has_routines: whether the statement has called a routine.
     """
 
-    length = attempt = 0
+    start = length = attempt = 0
     earlier: int | None = None
-    has_routines = False
+    has_routines = has_locked = False
 
     def __init__(self, transaction: "Transaction") -> None:
         self.keys: Needs = {}
@@ -131,22 +133,7 @@ class LockNeeds:
 
     def forget(self) -> None:
         """Drop the locks that have been taken and verified."""
-        self.keys, self._removed = {}, []
-
-    @property
-    def has_only_keys(self) -> bool:
-        """Whether `keys` says all that must not change, and the statement has not asked for locks explicitly."""
-        return not (self._removed or self._missing or self.selected)
-
-    def add_all(self, other: "LockNeeds") -> None:
-        """Add the `keys` of another statement."""
-        for group, keys in other.keys.items():
-            self.keys.setdefault(group, {}).update(keys)
-
-    def add_short(self, needs: Iterable[Need]) -> None:
-        """Add the locks of a short form."""
-        for group, keys in grouped(needs).items():
-            self.keys.setdefault(group, {}).update(keys)
+        self.keys, self._removed, self.has_locked = {}, [], True
 
     def add_writes(self, store: TableStore, keys: Collection[Key]) -> None:
         """Add the locks of written rows, and of their unique values and immediate references."""
@@ -264,10 +251,10 @@ class LockNeeds:
                 self.add(reference.parent, (), PROBE)  # the grant brings this node up to date
                 self._missing = reference, value
 
-    def conflict(self, since: int | None = None) -> Error | None:
+    def conflict(self) -> Error | None:
         """The error for a change since the snapshot that the locks would have prevented, or None."""
         transaction = self._transaction
-        database, snapshot = transaction._database, transaction.snapshot if since is None else since
+        database, snapshot = transaction._database, transaction.snapshot
         for (space, mode), keys in self.keys.items():
             store = database.tables_by_id.get(space[1])
             if store is not None and store.changed_at > snapshot:

@@ -31,7 +31,7 @@ class RowLocker(Protocol):
     def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
         """Lock all the rows without waiting, or return False and lock none. `skips` means SKIP LOCKED."""
 
-    def for_commit(self) -> Any:
+    def for_commit(self, *, has_ddl: bool) -> Any:
         """What a replicated commit asks of the cluster's lock server, or None."""
 
     def lock_sequence(self, sequence_id: int) -> None:

@@ -22,7 +22,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import LEVEL_2_DDL
+from exdbsql.cluster.features import LEVEL_2_DDL, LOCK_EPOCHS
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import NOT_APPENDED, Origin
@@ -315,7 +315,9 @@ class Replication:
             ClusterStoppedError: the runtime has stopped; not committed.
         """
         locker = transaction.given_values.locker
-        locks: CommitLocks | None = None if locker is None or transaction.catalog is not None else locker.for_commit()
+        locks: CommitLocks | None = (
+            None if locker is None else locker.for_commit(has_ddl=transaction.catalog is not None)
+        )
         if locks is None or not locks.postponed:
             self._commit(transaction, sent, locks)
             return
@@ -353,6 +355,8 @@ class Replication:
             self.require_quorum()
             if self._engine.certification.rules is not None and depends_on_level(transaction):
                 self.prefer_level(LEVEL_2_DDL)
+            if locks is not None and locks.epoch is not None and self.node.feature_level < LOCK_EPOCHS:
+                self.prefer_level(LOCK_EPOCHS)
             if transaction.waivers and waivers_of(transaction, REPLICATED):
                 self.node.require_level(LEVEL_2_DDL, "a write without the checks of a foreign key")
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
@@ -420,17 +424,23 @@ class Replication:
         An interrupt (Ctrl-C, a cancelled task) in between leaves it prepared: the entry may be on its way, and its turn comes in `apply`, or
         in `_end_unheard`.
         """
+        is_in_doubt = True
         try:
-            return self.node.submit(command, unheard=partial(self._end_unheard, token), locks=locks)
+            outcome = self.node.submit(command, unheard=partial(self._end_unheard, token), locks=locks)
+            is_in_doubt = False
+            return outcome
         except CommitOutcomeUnknownError as error:
             self._unknown[error.transaction_id] = token
             raise
         except Error:
+            is_in_doubt = False
             self._settle(token, committed=False)
             raise
         finally:
             if locks is not None:
                 locks.has_ended = True
+                if is_in_doubt and locks.epoch is not None:
+                    self.node.locks.keep_in_doubt(locks)
 
     def _end_unheard(self, token: bytes, outcome: object) -> None:
         """The end of a commit that nobody waits for any more."""

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 from time import perf_counter
 
+from exdbsql.cluster.replica.lock_epochs import locks_lost
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.declared_cursors import ALL
 from exdbsql.commands.settings import Settings
@@ -18,6 +19,7 @@ from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
+from exdbsql.replication.replicator import goes_through_log
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import REPEATABLE_READ
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
@@ -194,7 +196,7 @@ class Committer:
                 self._commit_ddl(transaction, steps if attempt > 1 else ())
                 return
             except ConflictError as conflict:
-                if not self._locks.retries(conflict, attempt):
+                if self._locks.has_lost_locks or not self._locks.retries(conflict, attempt):
                     raise
             finally:
                 transaction.end()
@@ -233,6 +235,8 @@ class Committer:
                 not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
             ):
                 self._lock(transaction)
+            if locks.epoch is not None:
+                self._check_epoch(transaction)
             if not transaction.is_plain or self._commits_wait or (locks.active and locks.notifications.pending):
                 self._commit_with_steps(transaction)
             elif transaction.by_table:
@@ -248,6 +252,16 @@ class Committer:
             locks.lost(transaction, conflict)
             raise
         locks.counters.commits += 1
+
+    def _check_epoch(self, transaction: Transaction) -> None:
+        """Fail if the locks are lost. The log cannot fence a commit of node-local rows, so its node catches up first."""
+        if not goes_through_log(transaction):
+            if not self._locks.has_leader_locks:
+                return
+            if transaction.has_writes:
+                self._database.catch_up()
+        if self._locks.has_lost_locks:
+            raise locks_lost()
 
     def _lock(self, transaction: Transaction) -> None:
         locks, catalog = self._locks, transaction.catalog

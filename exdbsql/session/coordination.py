@@ -2,9 +2,8 @@
 
 They follow savepoints and transaction ends through the hooks of the row locks, so other sessions pay nothing for them.
 
-Certification cannot validate what an application protects with LOCK TABLE or an advisory lock. A holder therefore asks
-the leader before each replicated commit, and fails if it has lost a lock. The loss of an advisory lock also ends the
-session (:mod:`exdbsql.cluster.host.advisory_watch`).
+The holder of a LOCK TABLE or an advisory lock asks the leader before each replicated commit, and fails if it has lost a
+lock. The loss of an advisory lock also ends the session (:mod:`exdbsql.cluster.host.advisory_watch`).
 """
 
 import logging
@@ -344,14 +343,6 @@ class SessionCoordination(SessionLocks):
         cluster = self.manager.cluster
         return cluster is None or cluster.client.holds(request)
 
-    def _reach_leader(self) -> None:
-        """Make a round trip. Messages keep their order, so both sides have then handled all earlier ones."""
-        cluster = self.manager.cluster
-        if cluster is not None:
-            request = LockRequest(self.owner, ("round trip",), set(), modes.ACCESS_SHARE_LOCK, False)
-            self._request(cluster, request)
-            cluster.unlock(request)
-
     def verify(self) -> None:
         """Raise OperationalError if the session has lost a table lock (55P03) or an advisory lock (57P01)."""
         if not self.verifies:
@@ -362,6 +353,7 @@ class SessionCoordination(SessionLocks):
         self.verifies = bool(held)
         if held:
             self.begin_statement()
+            self.enter_epoch()  # the log fences a loss after this check
             self._reach_leader()
             self.confirm_advisory_locks()
             if not all(map(self._still_holds, held)):

@@ -5,6 +5,9 @@ end of the session.
 
 A transaction's locks are in three places: weak table locks (:mod:`exdbsql.cluster.locks.weak`), thin row locks
 (`LocalLocks.thin`), and the lock tables, for which it keeps a journal.
+
+In a cluster, a transaction with waiting locks notes the node's lock epoch before its first lock other than ACCESS
+SHARE. It can commit only while that epoch lasts (:mod:`exdbsql.cluster.replica.lock_epochs`).
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
@@ -14,17 +17,20 @@ from time import monotonic, time
 from typing import Any, Final
 
 from exdbsql.cluster.host.lock_calls import LockCalls
-from exdbsql.cluster.locks.client import CommitLocks, SequenceCall
+from exdbsql.cluster.locks.client import CommitLocks, LockClient, SequenceCall
 from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.locks.weak import WeakHolder
+from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.cancellation import Cancellation, StatementCancelled
+from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.lock_needs import Need
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.lock_modes import EXPLICIT, IMPLICIT, PROBE, TableLocks
+from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
 from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
+from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.lock_manager import LockManager, Locks, ThinLocks
 from exdbsql.session.watchdog import StatementTimedOut
 
@@ -39,6 +45,8 @@ MOST_POSTPONED: Final = 32
 LONGEST_BACKOFF: Final = 63
 """The most statements that take their locks at once after commits without locks have failed."""
 
+_FENCED: Final = EXPLICIT & ~ACCESS_SHARE_LOCK
+
 _NO_LOCK: Final = ("none",)
 """The space of a request that stands for another wait for the leader."""
 
@@ -51,6 +59,8 @@ class LockOwner:
 
     Attributes:
         active: whether `end` must be called after the transaction.
+        waits: whether `row_locks` is ``wait``.
+        epoch: the lock epoch on which the transaction depends, or None.
         counters: those of the session's database.
         awaited: the request for which the session waits, and the wall-clock time at which the wait began.
         weak: the weak table locks of the transaction's statements.
@@ -59,26 +69,42 @@ class LockOwner:
         on_wait: called when a wait begins.
         while_waiting: called repeatedly during a wait for a lock, or None.
         verifies: whether the session may hold table or advisory locks, which a commit must verify.
+        grants: counts the granted requests.
         postponed: the locks that an autocommit statement has left to its commit.
         ended_by: the error with which the loss of a lock has ended the session, or None.
         lock_timeout_s, statement_timeout_s: the settings, or infinity.
     """
 
     # Every statement with waiting locks reads these attributes, and slots are faster than a large dictionary.
-    __slots__ = ("__dict__", "_holder", "_local", "_thin", "_used", "active", "contested", "counters", "weak")
+    __slots__ = (
+        "__dict__",
+        "_engine",
+        "_holder",
+        "_local",
+        "_thin",
+        "_used",
+        "active",
+        "contested",
+        "counters",
+        "waits",
+        "weak",
+    )
 
-    def __init__(self, manager: LockManager, running: Cancellation, is_sequence: Callable[[int], bool]) -> None:
+    def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
         self.manager = manager
         self.owner = manager.new_owner()
-        self.active = False
+        self.active = self.waits = False
+        self.epoch: Epoch | None = None
+        self._epoch_client: LockClient | None = None
         self.counters = DatabaseCounters()
         self.awaited: tuple[LockRequest, float] | None = None
         self.verifies = False
+        self.grants = 0
         self.postponed: Sequence[LockRequest] = ()
         self._backoff = self._eager_statements = 0
         self.ended_by: Error | None = None
         self.lock_timeout_s = self.statement_timeout_s = inf
-        self._running, self._is_sequence = running, is_sequence
+        self._engine, self._running = engine, running
         self._is_cancelled = self.in_routine = False
         self._statement_ends = inf
         self._journal: list[tuple[Locks, LockRequest]] = []
@@ -107,8 +133,47 @@ class LockOwner:
         """Whether the transaction has acquired a key in exactly this mode."""
         return key in self._held.get((space, mode), ())
 
+    def enter_epoch(self) -> None:
+        """Make the transaction depend on the current lock epoch. A node that has none first asks the leader."""
+        cluster = self.manager.cluster
+        if self.epoch is not None or cluster is None:
+            return
+        client = cluster.client
+        if client.epoch == NO_EPOCH or client.has_ended(client.epoch):
+            self.begin_statement()
+            with suppress(ClusterError):
+                cluster.require_quorum()
+                self._reach_leader()
+        self.active, self._epoch_client, self.epoch = True, client, client.epoch
+
+    @property
+    def has_lost_locks(self) -> bool:
+        """Whether this node knows that the transaction's epoch has ended. Leaving the cluster also ends it."""
+        if self.epoch is None:
+            return False
+        cluster, client = self.manager.cluster, self._epoch_client
+        return cluster is None or client is not cluster.client or client.has_ended(self.epoch)
+
+    @property
+    def has_leader_locks(self) -> bool:
+        """Whether the leader has granted the transaction a lock other than a weak one."""
+        return any(locks is not self._local and request.mode & _FENCED for locks, request in self._journal)
+
+    def _reach_leader(self) -> None:
+        """Make a round trip. Messages keep their order, so both sides have then handled all earlier ones."""
+        cluster = self.manager.cluster
+        if cluster is not None:
+            request = LockRequest(self.owner, ("round trip",), set(), ACCESS_SHARE_LOCK, False)
+            self._request(cluster, request)
+            cluster.unlock(request)
+
     def lock_weakly(self, wanted: TableLocks) -> bool:
         """Take weak table locks. Return False if a bounded wait has ended. A node without a quorum goes without."""
+        if self.epoch is None and self.waits and not self.manager.is_standalone:
+            for table, mode in wanted:
+                if mode != ACCESS_SHARE_LOCK and self._is_replicated(table):
+                    self.enter_epoch()
+                    break
         self.active = True
         self.weak[wanted] = None
         if not self.contested:
@@ -124,6 +189,13 @@ class LockOwner:
                 return False
             self.weak[wanted] = None
         return self._request_weak(self.manager.weak.to_request(self._holder, wanted))
+
+    def _is_replicated(self, relation_id: int) -> bool:
+        store = self._engine.tables_by_id.get(relation_id)
+        return store is not None and store.kind is REPLICATED
+
+    def _is_sequence(self, relation_id: int) -> bool:
+        return self._engine.dictionary.sequence_by_id(relation_id) is not None
 
     def _request_weak(self, requests: Iterable[tuple[LockRequest, bool]]) -> bool:
         for request, cluster_wide in requests:
@@ -233,13 +305,16 @@ class LockOwner:
         self.postponed = ()
         self._eager_statements, self._backoff = self._backoff, min(2 * self._backoff + 1, LONGEST_BACKOFF)
 
-    def for_commit(self) -> CommitLocks | None:
+    def for_commit(self, *, has_ddl: bool) -> CommitLocks | None:
         """What a replicated commit asks of the lock server. If it succeeds, the caller must end the transaction."""
-        if self.postponed or (len(self._used) > (self._local in self._used) and not self.verifies):
-            return CommitLocks(self.owner, self.postponed)
+        releases = len(self._used) > (self._local in self._used) and not (self.verifies or has_ddl)
+        if releases or self.postponed or self.epoch is not None:
+            return CommitLocks(self.owner, self.postponed, releases, self.epoch)
         return None
 
     def _acquire(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
+        if self.epoch is None and self.waits and locks is not self._local and requests[0].mode & _FENCED:
+            self.enter_epoch()
         self.active = True
         self._used.add(locks)
         if not self._request(locks, *requests):
@@ -312,6 +387,7 @@ class LockOwner:
         if outcome == DEADLOCK and not request.mode & IMPLICIT:
             self.counters.deadlocks += 1
             raise _deadlock("The transaction waits for a lock whose holder waits for this transaction.")
+        self.grants += outcome == GRANTED
         return outcome == GRANTED
 
     def _wait(self, locks: Locks, request: LockRequest, call: Call) -> object:
@@ -402,6 +478,7 @@ class LockOwner:
                 own.needs.clear()
                 own.copied = 0
         self.weak.clear()
+        self.epoch = None
         if self.postponed:
             self.postponed, self._backoff = (), self._backoff // 2
         if self.contested or self._holder.registered:

@@ -4,8 +4,7 @@ With ``row_locks = wait``, a statement runs first and then takes its locks (:mod
 commit has changed what they protect, the statement is undone. Under READ COMMITTED or autocommit it runs again on a
 new snapshot. An uncontended statement thus runs once, with one request.
 
-An optimistic commit takes locks only on *guarded* tables and rows, which another transaction has recently locked. Locks
-never replace commit-time validation, so a lost lock can cause a conflict but no anomaly.
+An optimistic commit takes locks only on *guarded* tables and rows, which another transaction has recently locked.
 
 The statements of a routine lock their own rows and run again on their own. Before they start, the calling statement
 locks what it has written so far, so that locks are taken in the order of PostgreSQL.
@@ -17,7 +16,7 @@ import weakref
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Sequence
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import lru_cache
 from math import inf
 from time import monotonic
 from typing import Any, Final
@@ -44,7 +43,7 @@ from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, P
 from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
-from exdbsql.session.lock_batch import run_alone_batched, run_batched
+from exdbsql.session.draw_order import Overtaken, before_rerun, overtaken
 from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.notifications import SessionNotifications
 from exdbsql.session.ordered_sequences import OrderedSequences, placeholders
@@ -70,7 +69,6 @@ class SessionLocks(ShortLocks):
     """Implements :class:`~exdbsql.engine.txn.row_locker.RowLocker` and the session's hooks.
 
     Attributes:
-        waits: whether `row_locks` is ``wait``.
         notifications: the session's notifications, which are undone together with the locks.
         conflicts: the node's conflict counts by table ID.
         checks_commit: whether `verifies` may be set, or the transaction has selected rows.
@@ -90,7 +88,6 @@ class SessionLocks(ShortLocks):
         "losses",
         "notifications",
         "ordered",
-        "waits",
     )
 
     def __init__(
@@ -102,7 +99,6 @@ class SessionLocks(ShortLocks):
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self._counted: weakref.ref[ConflictError] | None = None
         self.checks_commit = False
-        self.waits = False
         self.ordered: OrderedSequences | None = None
         self.guarded = manager.may_guard
         self.selected: list[tuple[TableStore, Sequence[Key], int]] = []
@@ -136,25 +132,16 @@ class SessionLocks(ShortLocks):
         self, planned: PlannedStatement, transaction: Transaction, call: Callable[..., Any], values: Any, alone: bool
     ) -> Any:
         """`run` for a client's statement. CALL and DO have no rows of their own to lock."""
-        if not planned.statement.calls_routines:
-            return self.run(transaction, call, values, alone)
-        work = partial(self._run_with, call, alone) if planned.locks_rows else call
-        if self.manager.is_standalone or self.in_routine:
-            return work(transaction, values)
-        return run_batched(self, work, transaction, values)
+        if planned.statement.calls_routines and not planned.locks_rows:
+            return call(transaction, values)
+        return self.run(transaction, call, values, alone)
 
     def run_routines(self, work: Callable[[Transaction], None], transaction: Transaction) -> None:
-        """Run routines that no statement calls. They share their requests to the leader, as those of a statement do."""
-        run = partial(work, transaction)
-        if self.waits and not (self.manager.is_standalone or self.in_routine):
-            run = partial(run_alone_batched, self, work, transaction)
+        """Run routines that no statement calls. They share their draws from sequences, as those of a statement do."""
         if self.ordered is None:
-            run()
+            work(transaction)
         else:
-            self.ordered.run(transaction.given_values, None, None, run)
-
-    def _run_with(self, call: Callable[..., Any], alone: bool, transaction: Transaction, values: Any) -> Any:
-        return self.run(transaction, call, values, alone)
+            self.ordered.run(transaction.given_values, None, None, work, transaction)
 
     def run(self, transaction: Transaction, call: Callable[[Transaction, Any], Any], values: Any, alone: bool) -> Any:
         """Run a writing statement with waiting locks. `alone` means that it is an autocommit transaction.
@@ -163,6 +150,17 @@ class SessionLocks(ShortLocks):
             ConflictError: a locked row has changed, and the transaction cannot take a new snapshot.
             DefinitionsChanged: the statement must be planned again.
         """
+        session = transaction.given_values
+        outer, session.statement = session.statement, {}  # a routine's statement reuses only its own values
+        try:
+            return self._run_until_locked(transaction, call, values, alone)
+        finally:
+            own, session.statement = session.statement, outer
+            if own and outer is not None:
+                for sequence, drawn in own.items():
+                    outer.setdefault(sequence, []).extend(drawn)
+
+    def _run_until_locked(self, transaction: Transaction, call: Callable[..., Any], values: Any, alone: bool) -> Any:
         self.begin_statement()
         start = 0 if alone else self.position if self._attempt_from is None else self._attempt_from
         self._attempt_from = self.outdated = None
@@ -179,19 +177,22 @@ class SessionLocks(ShortLocks):
                 stale: Error | None = outcome.stale
             else:
                 self._lock_needs(needs)
-                stale = needs.conflict() or (needs.skipped if may_refresh and not outcome else None)
+                stale = self._stale(transaction, needs) or (needs.skipped if may_refresh and not outcome else None)
             if stale is None:
                 break
             transaction.rollback_to(mark)
             self.notifications.rollback_to(notified)
             self.undo_effects(effects)
-            session.run_again()
-            if not may_refresh:
-                raise self._after_wait(transaction, outcome if isinstance(outcome, Error) else None, stale)
-            self._refresh(transaction, stale, needs if attempt >= PATIENT_ATTEMPTS else None)
-            if self._engine.dictionary is not dictionary:
+            if not isinstance(stale, Overtaken):
+                if not may_refresh:
+                    raise self._after_wait(transaction, outcome if isinstance(outcome, Error) else None, stale)
+                self._refresh(transaction, stale, needs if attempt >= PATIENT_ATTEMPTS else None)
+            before_rerun(transaction, stale)
+            if may_refresh and self._engine.dictionary is not dictionary:
                 self._attempt_from = start
                 raise DefinitionsChanged
+        if attempt > 1:
+            session.former = {}  # a later statement must not get the unused values
         if isinstance(outcome, Error):
             raise outcome
         if transaction.later is not None:
@@ -204,6 +205,13 @@ class SessionLocks(ShortLocks):
             self.share(transaction, store, () if mode == KEY_SHARE else keys)
         transaction.has_savepoints = has_savepoints
         return outcome
+
+    def _stale(self, transaction: Transaction, needs: LockNeeds) -> Error | None:
+        """The reason why a statement that has just taken locks must run again, or None."""
+        stale = needs.conflict()
+        if stale is None and transaction.given_values.statement and transaction.snapshot != self._engine.head[0]:
+            return overtaken(transaction, needs)
+        return stale
 
     def _run_trial(
         self,
@@ -237,7 +245,7 @@ class SessionLocks(ShortLocks):
         length: int,
     ) -> Any:
         """Collect the locks. The outcome is an error if an open change of a row could prevent it, or a `Rerun`."""
-        transaction.needs, needs.length = needs, length
+        transaction.needs, needs.start, needs.length = needs, length, length
         try:
             outcome = call(transaction, values)
         except (IntegrityError, DataError) as error:
@@ -270,7 +278,7 @@ class SessionLocks(ShortLocks):
             needs.length = transaction.undo_length
         if needs.keys:
             self._lock_needs(needs)
-            if (stale := needs.conflict()) is not None:
+            if (stale := self._stale(transaction, needs)) is not None:
                 raise Rerun(stale, needs)
             needs.forget()
         needs.earlier = None  # the locks that follow are those of routines
@@ -289,10 +297,6 @@ class SessionLocks(ShortLocks):
             return
         wanted, earlier, attempt = self._wanted(needs.keys), needs.earlier, needs.attempt
         if earlier is None and self._take_few(wanted):
-            return
-        batch = self.batch if self.in_routine and earlier is None and needs.has_only_keys else None
-        if batch is not None and wanted and batch.accepts():
-            batch.needs.add_all(needs)
             return
         if earlier is not None:
             if not needs.has_routines:
@@ -509,6 +513,8 @@ class SessionLocks(ShortLocks):
         self._attempt_from = self.outdated = None
         self._unlock_from(mark[0])
         self._unlock_weak_from(mark[1])
+        if mark[:2] == NO_LOCKS[:2]:
+            self.epoch = None
         while len(self._shared) > mark[2]:
             self._shared.popitem()
         self.notifications.rollback_to(mark[3])

@@ -1,7 +1,8 @@
 """Implements ``sequence_allocation = ordered``: a session draws its sequence values from the leader (R13).
 
 A value belongs to the statement that drew it. The statement draws as many as it expects to need. If it needs more, it
-doubles its draws. Before it ends, it gives back what it has not used.
+doubles its draws. Before it ends, it gives back what it has not used. It also does so after it has taken a lock whose
+previous holder may have committed later values.
 
 A short change would need two round trips, because its locks depend on its values. With waiting locks, it therefore
 makes a trial run with placeholders, and requests the values and the locks in one message.
@@ -35,11 +36,16 @@ _INTEGER_MAX: Final = 2**31 - 1
 
 @dataclass(slots=True)
 class _Draw:
-    """A statement's latest draw from one sequence. `total` also counts its earlier ones."""
+    """A statement's latest draw from one sequence. `total` also counts its earlier ones.
+
+    `version` is that of the database before the draw, and `grants` is `LockOwner.grants` at that time.
+    """
 
     values: Iterator[int]
     ticket: Ticket
     total: int
+    version: int
+    grants: int
 
 
 def placeholders(sequence: Sequence) -> Iterator[int]:
@@ -129,7 +135,10 @@ class OrderedSequences:
             DataError: 2200H, the sequence is at its end.
             NoQuorumError: no leader can give a value.
         """
-        draw = self._draws.get(sequence.id)
+        draw, version, grants = self._draws.get(sequence.id), self._engine.head[0], self._locks.grants
+        if draw is not None and draw.version != version and draw.grants != grants:
+            self._give_back()
+            draw, self._expected = None, 1
         if draw is not None and (value := next(draw.values, None)) is not None:
             return value
         if self._is_node_local or not self._is_ordered(sequence):
@@ -144,7 +153,9 @@ class OrderedSequences:
         if not isinstance(answer, Drawn):
             return None
         if self._in_statement:
-            self._draws[sequence.id] = _Draw(iter(answer.values[1:]), answer.ticket, total + answer.number)
+            self._draws[sequence.id] = _Draw(
+                iter(answer.values[1:]), answer.ticket, total + answer.number, version, grants
+            )
         return answer.first
 
     def draw_with_locks(self, sequence: Sequence, taken: list[int], wanted: Iterable[Wanted]) -> None:
@@ -155,10 +166,10 @@ class OrderedSequences:
                 spaces.append(space)
             elif cluster_wide and mode != PROBE and (new := [one for one in keys if not locks.holds(space, one, mode)]):
                 requests.append(LockRequest(locks.owner, space, new, mode))
-        self._expected = len(taken)
+        self._expected, version = len(taken), self._engine.head[0]
         answer = self._call(SequenceCall(locks.owner, sequence.id, len(taken), None, requests, spaces))
         if isinstance(answer, Drawn):
-            self._draws[sequence.id] = _Draw(iter(answer.values), answer.ticket, answer.number)
+            self._draws[sequence.id] = _Draw(iter(answer.values), answer.ticket, answer.number, version, locks.grants)
 
     def discard(self, sequence_id: int) -> None:
         """Forget the values that the running statement has drawn in advance."""
@@ -178,6 +189,7 @@ class OrderedSequences:
             return None
         with suppress(ClusterError):
             cluster.require_quorum()
+            self._give_back()
             answer = self._call(SequenceCall(self._locks.owner, sequence.id, 0))
             return answer if isinstance(answer, tuple) else None
         return None

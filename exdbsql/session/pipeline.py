@@ -438,7 +438,7 @@ class Pipeline:
             starts_over = True
             raise
         except ConflictError:
-            if locks.waits and planned.statement.calls_routines and locks.losses is None:
+            if locks.waits and planned.statement.calls_routines and locks.losses is None and not locks.has_lost_locks:
                 starts_over = True  # the next attempt keeps the locks, so that the same rows cannot change again
                 locks.notifications.rollback_to(0)
             raise

@@ -1,4 +1,4 @@
-"""Implements READ COMMITTED by replaying statements. With waiting row locks, a replay follows only a lost lock.
+"""Implements READ COMMITTED for optimistic transactions, by replaying statements.
 
 Each statement sees the data committed before it began. PostgreSQL waits for a concurrent writer and then uses the
 latest row. Here a concurrent commit can make a write stale. The transaction then replays its statements in order on a
@@ -14,6 +14,8 @@ first, and one of these holds:
 A replayed statement fails as it would have after waiting. For example, a concurrently inserted unique value raises
 IntegrityError. An autocommit statement has returned no result yet, so it can always be retried. Reads before the first
 write and reads of other tables are not replayed, because this level does not promise repeatable reads.
+
+A transaction with waiting locks is never replayed. Its application may have acted on any read that a lock guarded.
 
 `Transaction.log` has the statements since the first write. An entry is the plan, its values, its outcome, the deferred
 constraints, and a `_General` or the (sequence id, value) that a short form took. None stands for what cannot be
@@ -180,6 +182,8 @@ def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
     """
     former = block.enter()
     entries = former.log or []
+    if block.locks.has_lost_locks or (entries and (former.takes_locks or block.locks.waits)):
+        raise conflict
     if any(entry is None or not _is_current(block, entry[0]) for entry in entries):
         raise conflict
     transaction = block.start()

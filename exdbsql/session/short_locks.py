@@ -11,7 +11,7 @@ from exdbsql.cluster.locks.table import LockRequest
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.lock_needs import LockNeeds, Need, Needs, are_unchanged, grouped
+from exdbsql.engine.txn.lock_needs import Need, Needs, are_unchanged, grouped
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import (
     ACCESS_EXCLUSIVE_LOCK,
@@ -25,7 +25,6 @@ from exdbsql.schema.base.lock_modes import (
     UPDATED,
 )
 from exdbsql.schema.model.table import REPLICATED
-from exdbsql.session.lock_batch import LockBatch
 from exdbsql.session.lock_manager import KEYED_SPACES, LockManager
 from exdbsql.session.lock_owner import LockOwner, Wanted
 
@@ -36,19 +35,17 @@ class ShortLocks(LockOwner):
     """Takes the locks of a few rows.
 
     Attributes:
-        batch: the postponed locks of the running statement's routines, or None.
         commits_next: whether the running short form is a whole transaction, which can run again after a conflict.
         outdated: the locks of a short form that gave up because its rows had changed, or None.
     """
 
-    __slots__ = ("_attempt_from", "_engine", "_is_standalone", "_repeated", "batch", "commits_next", "outdated")
+    __slots__ = ("_attempt_from", "_is_standalone", "_repeated", "commits_next", "outdated")
 
     def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
-        super().__init__(manager, running, lambda one: engine.dictionary.sequence_by_id(one) is not None)
-        self.batch: LockBatch | None = None
+        super().__init__(manager, engine, running)
         self.commits_next = False
         self.outdated: list[Need] | None = None
-        self._engine, self._is_standalone = engine, manager.is_standalone
+        self._is_standalone = manager.is_standalone
         self._repeated: list[Need] | None = None
         self._attempt_from: int | None = None
         """The position of the first lock of a statement that gave up and is about to run again."""
@@ -62,9 +59,6 @@ class ShortLocks(LockOwner):
         elif self._is_standalone:
             if not self.take(needs):
                 self._wait_for_rest(needs, position)
-        elif self.batch and not children and transaction.snapshot == engine.head[0] and self.batch.accepts():
-            self.batch.needs.add_short(needs)
-            return True
         else:
             wanted = self._wanted(grouped(self._not_selected(needs) if position else needs))
             may_repeat = self.commits_next and not transaction.given_values.statement  # else it would skip drawn values
@@ -131,10 +125,6 @@ class ShortLocks(LockOwner):
             self._unlock_from(self._attempt_from)
             self._attempt_from = None
         return outcome
-
-    def take_if_free(self, needs: LockNeeds) -> bool:
-        """Take locks without waiting. Some may stay locked after False."""
-        return self.acquire_all(self._wanted(needs.keys), waits=False)
 
     def _take_few(self, wanted: list[Wanted]) -> bool:
         """Try thin locks."""

@@ -29,7 +29,7 @@ def test_many_seeds(first):
         (LockServer, "_note_applied", None, "lost a conflict"),
         (LockTable, "are_free", True, "lost a conflict"),
         (LockTable, "held", (), "both hold|lost a conflict"),
-        (LockTable, "release_node", None, "wait for ever|locks remain"),
+        (LockServer, "overdue", (), "wait for ever|locks remain"),
         (LockTable, "_resolve_cycles", None, "wait for ever"),
         (Channel, "tick", None, "wait for ever|locks remain"),
     ],
@@ -94,7 +94,12 @@ def test_advisory_seeds(seeds):
 
 
 def test_an_advisory_lock_that_is_reclaimed_too_late_is_detected(monkeypatch):
-    monkeypatch.setattr("exdbsql.cluster.locks.server.OBJECT_LOCKS", 0)
+    def never_late(self, node_id, held, reclaim=LockServer._reclaim):
+        self._absent[node_id] = 0
+        reclaim(self, node_id, held)
+
+    monkeypatch.setattr(LockServer, "_reclaim", never_late)
+    monkeypatch.setattr("exdbsql.cluster.locks.server.RECONNECT_S", 0)
     monkeypatch.setattr("exdbsql.cluster.locks.server.LINGER_S", 0.001)  # it outlasts the faults of these seeds
     with pytest.raises(Violation, match="did not notice"):
         [AdvisoryWorld(seed).run() for seed in range(100)]

@@ -86,7 +86,7 @@ def _mark_selected(transaction: Transaction, locker: RowLocker) -> None:
         keys = selected if overlay is None else [key for key in selected if key not in overlay.writes]
         if not keys or store.definition.is_temporary:
             continue
-        if transaction.takes_locks:  # a replay, which has its locks
+        if transaction.takes_locks:
             locker.share(transaction, store, () if mode == KEY_SHARE else keys)
         elif mode & (KEY_SHARE | SHARED):
             locker.share(transaction, store, keys)

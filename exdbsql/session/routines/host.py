@@ -234,9 +234,6 @@ class SessionHost:
             what = "commit" if commit else "roll back"
             raise OperationalError(f"cannot {what} while a subtransaction is active", sqlstate="2D000")
         modes, thread = Modes(block.modes.isolation_name, block.modes.read_only), running.thread
-        if (batch := block.locks.batch) is not None:
-            batch.settle()
-            batch.close()
         running.shield()
         if commit:
             self._committer.commit_block()

@@ -131,8 +131,8 @@ class NestedPlan:
             )
             and (activation.is_volatile or activation.is_ready or activation.caller.running is not None)  # type: ignore[union-attr]  # never the root
         ):
-            if locks.waits:
-                locks.weak[planned.table_locks], locks.active = None, True
+            if locks.waits and planned.table_locks not in locks.weak:
+                locks.lock_weakly(planned.table_locks)
             if locks.contested or planned.dictionary is not plans.catalog.dictionary:
                 pass  # `WeakLocks` requires that these tests follow the lock
             elif (read := planned.read) is not None:
@@ -190,9 +190,6 @@ class NestedPlan:
             activation.subtransactions -= self._is_dynamic
 
     def _run_locking(self, txn: Transaction, call: Callable[..., Any], values: tuple[Any, ...]) -> list[Row] | int:
-        """A statement that runs again must reuse only its own sequence values, not those of the earlier ones."""
-        given = txn.given_values
-        outer, given.statement = given.statement, {}
         try:
             outcome: list[Row] | int = self._locks.run(txn, call, values, False)
             return outcome
@@ -200,11 +197,6 @@ class NestedPlan:
             if txn.isolation == READ_COMMITTED:  # only a lost lock causes it, and the outermost statement may recover
                 raise Rerun(conflict) from None
             raise
-        finally:
-            own, given.statement = given.statement, outer
-            if own and outer is not None:
-                for sequence, drawn in own.items():
-                    outer.setdefault(sequence, []).extend(drawn)
 
 
 def _unchanged(value: Any, *_: object) -> Any:

@@ -33,7 +33,8 @@ def test_every_locked_row_is_guarded_until_its_release(seed):
         table.expire()
         assert len(table.guarded) <= MAX_KEY_GUARDS + 1
         assert all(is_guarded(table.guarded, ROWS, [lock.key]) for lock in table.listing() if lock.mode != COMMIT)
-    table.release_node(0)
+    with table.replacing_node(0):
+        pass
     table.now += GUARD_S
     table.expire()
     assert not table.guarded

@@ -10,9 +10,7 @@ import exdbsql
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.server import LockServer
-from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.session.consistency import Consistency
-from exdbsql.session.lock_batch import EAGER_STATEMENTS
 from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.routines.statements import NestedPlan
 from waiting import eventually
@@ -389,14 +387,14 @@ def audit(cons, trigger="TRIGGER audit AFTER UPDATE ON source", rows=500):
         (None, "DO $$ BEGIN FOR i IN 1..500 LOOP INSERT INTO item (name) VALUES (i); END LOOP; END $$"),
     ],
 )
-def test_the_inserts_of_routines_share_requests_and_have_a_short_form(cons, requests, monkeypatch, trigger, sql):
+def test_the_inserts_of_routines_share_draws_and_have_a_short_form(cons, requests, monkeypatch, trigger, sql):
     if trigger is not None:
         audit(cons, trigger)
     general, run_general = [], NestedPlan._run_general
     monkeypatch.setattr(NestedPlan, "_run_general", lambda *given: general.append(1) or run_general(*given))
     requests.clear()
     run(cons[0], sql)
-    assert len(requests) < EAGER_STATEMENTS + 30
+    assert len(requests) < 500 + 30  # one for the lock of each row
     assert len(general) < 100
     assert run(cons[0], "SELECT lastval()") == [500]
     assert run(cons[1], "SELECT id FROM item WHERE name = id::text ORDER BY id") == [*range(1, 501)]
@@ -404,8 +402,8 @@ def test_the_inserts_of_routines_share_requests_and_have_a_short_form(cons, requ
 
 
 @pytest.mark.parametrize("allocation", ["ordered", "blocks"])
-def test_a_routine_that_runs_again_takes_no_value_twice(cons, allocation):
-    """The short form gives up at the duplicate name. The postponed lock of the last row then causes a second run."""
+def test_a_routine_with_failing_inserts_takes_no_value_twice(cons, allocation):
+    """The short form gives up at the duplicate name. The last row times out."""
     everywhere(cons, "CREATE TABLE named (id integer PRIMARY KEY, name integer UNIQUE, value serial)")
     run(cons[0], f"SET sequence_allocation = {allocation}")
     run(cons[1], "BEGIN")
@@ -420,22 +418,20 @@ def test_a_routine_that_runs_again_takes_no_value_twice(cons, allocation):
     assert run(cons[0], "SELECT value FROM named ORDER BY id") == [1, 2, 3, 4, *range(6, 100)]
 
 
-def test_deferred_triggers_fire_again_if_a_postponed_lock_is_busy(cons, monkeypatch):
+def test_deferred_triggers_wait_for_a_busy_lock(cons):
     audit(cons, "CONSTRAINT TRIGGER audit AFTER UPDATE ON source INITIALLY DEFERRED", 100)
     run(cons[1], "BEGIN")
     run(cons[1], "INSERT INTO item VALUES (90, 'other')")
-    reruns, run_again = [], SessionValues.run_again
-    monkeypatch.setattr(SessionValues, "run_again", lambda values: reruns.append(1) or run_again(values))
     run(cons[0], "BEGIN")
     run(cons[0], "UPDATE source SET n = n")
     with ThreadPoolExecutor() as pool:
         commit = pool.submit(run, cons[0], "COMMIT")
         try:
-            eventually(lambda: commit.done() or reruns, "the triggers fire again")
+            eventually(lambda: run(cons[2], "SELECT last_value >= 90 FROM item_id_seq") == [True], "the triggers draw")
+            assert not commit.done()
         finally:
             run(cons[1], "ROLLBACK")
         commit.result()
-    assert reruns
     assert run(cons[2], "SELECT id FROM item WHERE name = id::text ORDER BY id") == [*range(1, 101)]
 
 

@@ -180,8 +180,8 @@ def conflict(one, other):
 class TableLockWorld(LockWorld):
     """`committed_at` has the log position of the last commit under each lock."""
 
-    def __init__(self, seed, trace=False):
-        super().__init__(seed, trace)
+    def __init__(self, seed, trace=False, **options):
+        super().__init__(seed, trace, **options)
         self.committed_at = {}
 
     def equip(self, node):
