@@ -1,4 +1,4 @@
-"""Stops a cluster node for the duration of a block."""
+"""Stops a cluster node for the duration of a block, or drops its lock channel."""
 
 import threading
 from contextlib import contextmanager
@@ -23,3 +23,9 @@ def paused(node):
         yield
     finally:
         resume.set()
+
+
+def drop_lock_channel(leader, node_id):
+    """Make the leader's lock server see a disconnection."""
+    listener = leader._listener
+    listener.call("disconnecting", lambda call: call.settle(listener.runtime.locks.service.peer_lost(node_id)))

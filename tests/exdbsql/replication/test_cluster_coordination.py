@@ -3,6 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from paused_node import drop_lock_channel, paused
 
 import exdbsql
 from waiting import DEADLINE_S
@@ -67,10 +68,11 @@ def disconnect_holder(cluster, sql):
     follower = (leader + 1) % 3
     holder, other = cluster.connect(follower), cluster.connect(leader)
     run(holder, sql)
-    listener = cluster.node(leader).locks._listener
-    listener.call("disconnecting", lambda call: call.settle(listener.runtime.locks.service.peer_lost(follower)))
-    run(other, sql)
+    with paused(cluster.node(follower)):
+        drop_lock_channel(cluster.node(leader), follower)
+        run(other, sql)
     other.close()
+    run(cluster.connect(follower), "BEGIN; LOCK c; ROLLBACK")  # the node has heard from the leader
     return holder
 
 
@@ -81,10 +83,8 @@ def test_a_session_that_lost_a_table_lock_cannot_commit(cluster):
     assert holder.execute("UPDATE c SET n = 1").rowcount == 1
 
 
-@pytest.mark.parametrize(
-    "sql",
-    ["SELECT pg_advisory_lock(1)", pytest.param("BEGIN; SELECT pg_advisory_xact_lock(1)", marks=pytest.mark.slow)],
-)
+@pytest.mark.slow
+@pytest.mark.parametrize("sql", ["SELECT pg_advisory_lock(1)", "BEGIN; SELECT pg_advisory_xact_lock(1)"])
 def test_a_session_that_lost_an_advisory_lock_is_ended(cluster, sql):
     holder = disconnect_holder(cluster, sql)
     with pytest.raises(exdbsql.OperationalError, match="lost an advisory lock") as caught:

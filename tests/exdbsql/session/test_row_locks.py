@@ -254,3 +254,35 @@ def test_an_optimistic_commit_respects_a_locked_unique_value(database):
     other.execute("INSERT INTO c VALUES (5, 0, 'x')")
     assert state_of(other.commit) == "40001"
     one.commit()
+
+
+LEDGER = "INSERT INTO ledger SELECT nextval('revs') FROM locked RETURNING rev"
+LOCKED_ENTRY = f"WITH locked AS (SELECT FROM c WHERE id = 1 FOR UPDATE) {LEDGER}"
+UPDATED_ENTRY = f"WITH locked AS ({INCREMENT}) {LEDGER}"
+REVISE = "UPDATE c SET n = nextval('revs') WHERE id = 1 RETURNING n"
+UPSERT = "INSERT INTO c VALUES (1) ON CONFLICT (id) DO UPDATE SET n = nextval('revs') RETURNING n"
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "level"),
+    [
+        (REVISE, REVISE, "READ COMMITTED"),
+        (REVISE, "SELECT revise()", "READ COMMITTED"),
+        (UPSERT, UPSERT, "READ COMMITTED"),
+        (UPDATED_ENTRY, UPDATED_ENTRY, "READ COMMITTED"),
+        (LOCKED_ENTRY, UPDATED_ENTRY, "READ COMMITTED"),
+        (LOCKED_ENTRY, LOCKED_ENTRY, "READ COMMITTED"),
+        (LOCKED_ENTRY, LOCKED_ENTRY, "REPEATABLE READ"),
+    ],
+)
+def test_a_waiter_stores_a_later_sequence_value(one, two, blocked, query, first, second, level):
+    one.execute("CREATE SEQUENCE revs")
+    one.execute("CREATE TABLE ledger (rev bigint PRIMARY KEY)")
+    one.execute(f"CREATE FUNCTION revise() RETURNS int LANGUAGE sql AS $${REVISE}$$")
+    one.commit()
+    one.execute("SELECT FROM c WHERE id = 1 FOR UPDATE")
+    two.execute(f"BEGIN ISOLATION LEVEL {level}")
+    later = blocked(two, second)
+    earlier = query(one, first)
+    one.commit()
+    assert later() > earlier
