@@ -272,7 +272,7 @@ class SessionPlans:
         if replication is None or not replication.has_diverged:
             return False
         if isinstance(found, Copy) and found.table:
-            store = named_table(self.catalog.tables, found.table)
+            store = self.catalog.tables.get(found.table)
             return store is not None and store.kind is REPLICATED
         return isinstance(found, PlannedStatement) and found.statement.calls_routines
 
