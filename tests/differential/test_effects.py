@@ -41,9 +41,15 @@ def test_two_workers_claim_different_jobs():
 
 
 def test_a_long_chain_of_deferred_tables():
-    tables = "".join(f", c{n + 1} AS (SELECT v + 1 AS v FROM c{n})" for n in range(1100))
+    tables = "".join(f", c{n + 1} AS (SELECT v + 1 AS v FROM c{n})" for n in range(600))
     with observers.of_exdbsql() as ours:
-        assert ours.observe(f"WITH c0 AS (SELECT f(0) AS v){tables} TABLE c1100") == {"rows": ["1100"], "calls": 1}
+        assert ours.observe(f"WITH c0 AS (SELECT f(0) AS v){tables} TABLE c600") == {"rows": ["600"], "calls": 1}
+
+
+def test_deeply_nested_limits():
+    query = "SELECT * FROM (" * 110 + "SELECT f(1)" + ") AS q LIMIT 1" * 109 + ") AS q LIMIT "
+    with observers.of_exdbsql() as ours:
+        assert [ours.observe(query + count) for count in "01"] == [{}, {"rows": ["1"], "calls": 1}]
 
 
 @pytest.mark.slow

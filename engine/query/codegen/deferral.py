@@ -9,6 +9,7 @@ Subqueries, common tables and hash tables are built by lines outside the loops. 
 Short forms use neither. They have no effects, and an error selects the general form.
 """
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -17,6 +18,9 @@ from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.ir.volatility import is_observable
 from exdbsql.schema.base.recursion import recursive
 
+_USE: Final = re.compile(r"\((_\d+) if _\d+ else \(_\d+\)\(\)\)")
+_GUARD: Final = "if True and "
+"""Begins the blocks of `only_if`, which have no ``else``."""
 _MOST_DIRECT_CALLS: Final = 20
 """Deferred functions call each other. A statement with more of them could reach the recursion limit."""
 
@@ -49,6 +53,12 @@ def on_first_use(module: Module, label: str, code: Callable[[Frame], str]) -> st
     return f"({name} if {known} else ({compute})())"  # `with_yield_points` does not count this form as a call.
 
 
+def variable_of(source: str) -> str | None:
+    """If `source` is that of a deferred value, the variable that holds the value once `source` has run."""
+    use = _USE.fullmatch(source)
+    return use[1] if use else None
+
+
 @contextmanager
 def as_root(body: Frame) -> Iterator[None]:
     """Let a function that runs at most once also compute all that its own loops need."""
@@ -66,5 +76,14 @@ def only_if(test: str, frame: Frame) -> Iterator[None]:
     hoisted = dict(module.hoisted)
     yield
     module.hoisted = hoisted
-    if len(frame.lines) > first:
-        frame.lines[first:] = [f"if {test}:", *indented(frame.lines[first:])]
+    lines, frame.lines[first:] = frame.lines[first:], []
+    is_open = False
+    for line in lines:  # An inner block gets both tests, because Python allows only 100 levels of indentation.
+        if line.startswith(_GUARD):
+            frame.add(f"{_GUARD}{test} and {line.removeprefix(_GUARD)}")
+            is_open = False
+            continue
+        if not is_open and not line.startswith(" "):
+            frame.add(f"{_GUARD}{test}:")
+            is_open = True
+        frame.lines += indented([line]) if is_open else [line]

@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen import constants, deep, routine_calls
-from exdbsql.engine.query.codegen.deferral import computed_once
+from exdbsql.engine.query.codegen.deferral import computed_once, variable_of
 from exdbsql.engine.query.codegen.fusion import fused, fused_equality
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.functions import missing_years
@@ -135,7 +135,7 @@ class ExpressionCompiler:
             case Compare():
                 return self._comparison(expr)
             case Logical() if not any(a.nullable for a in expr.args):
-                return "(" + f" {expr.op} ".join(self.value(a) for a in expr.args) + ")"
+                return "(" + f" {expr.op} ".join(self.value(a) for a in _constants_first(expr)) + ")"
             case Not() if not expr.nullable:
                 return f"(not {self.value(expr.arg)})"
             case Not():
@@ -168,7 +168,7 @@ class ExpressionCompiler:
     def _logical(self, expr: Logical) -> str:
         """AND or OR where some operands may be NULL: one decides it, else it is NULL if one is."""
         tests, nulls = [], []
-        for arg in expr.args:
+        for arg in _constants_first(expr):
             test, name = self._operand(arg)
             if expr.op == "and":
                 test = f"{test} is False" if arg.nullable else f"not {test}"
@@ -183,6 +183,8 @@ class ExpressionCompiler:
         code = self.value(expr)
         if _SIMPLE.fullmatch(code) and not (expr.nullable and code.lstrip("-").isdigit()):  # as in `_all_tested`
             return code, code
+        if variable := variable_of(code):
+            return code, variable
         name = self.module.temporary()
         return f"({name} := {code})", name
 
@@ -326,7 +328,7 @@ class ExpressionCompiler:
         return f"({out}{self.value(expr.args[-1])})"
 
     def _comparison(self, expr: Compare) -> str:
-        if not expr.nullable:
+        if not _may_be_null(expr):
             return f"({self.value(expr.left)} {expr.op} {self.value(expr.right)})"
         if _needs_all((expr.left, expr.right)):
             test, (left, right) = self._all_tested((expr.left, expr.right))
@@ -351,7 +353,7 @@ class ExpressionCompiler:
                 call = fused_equality(expr)
                 return self._compare_true(expr, expr.op) if call is None else self.call(call)
             case Logical():
-                return "(" + f" {expr.op} ".join(self.true(a) for a in expr.args) + ")"
+                return "(" + f" {expr.op} ".join(self.true(a) for a in _constants_first(expr)) + ")"
             case Not():
                 return self.false(expr.arg)
             case InList() if not _is_volatile_list(expr):
@@ -368,7 +370,7 @@ class ExpressionCompiler:
                 return self._compare_true(expr, _INVERSE[expr.op])
             case Logical():
                 other = "or" if expr.op == "and" else "and"
-                return "(" + f" {other} ".join(self.false(a) for a in expr.args) + ")"
+                return "(" + f" {other} ".join(self.false(a) for a in _constants_first(expr)) + ")"
             case Not():
                 return self.true(expr.arg)
             case InList() if gives_the_same((expr.arg, expr.items)):
@@ -382,7 +384,7 @@ class ExpressionCompiler:
 
     def _compare_true(self, expr: Compare, op: str) -> str:
         both = expr.left.nullable and expr.right.nullable
-        if not expr.nullable or (op == "==" and not both):
+        if not _may_be_null(expr) or (op == "==" and not both):
             # one side that is never NULL makes == false where the other is
             return f"({self.value(expr.left)} {op} {self.value(expr.right)})"
         if _needs_all((expr.left, expr.right)):
@@ -479,6 +481,16 @@ class ExpressionCompiler:
 def _is_fixed(expr: Expr) -> bool:
     """Whether an expression has one value, not NULL, for the whole statement."""
     return isinstance(expr, (Const, Param)) and not expr.nullable
+
+
+def _may_be_null(test: Compare) -> bool:
+    """A rule may have replaced a nullable operand with one that is never NULL."""
+    return test.nullable and (test.left.nullable or test.right.nullable)
+
+
+def _constants_first(expr: Logical) -> list[Expr]:
+    """The operands of AND or OR. As in PostgreSQL, none runs if a constant decides the result."""
+    return sorted(expr.args, key=lambda arg: not isinstance(arg, Const))
 
 
 def _needs_all(args: Sequence[Expr]) -> bool:

@@ -91,6 +91,8 @@ class StreamCompiler:
                 table = self.module.common_tables[plan.cte] if plan.table_rel is None else frame.env[plan.table_rel]
                 if self.module.pipelined.reads_spool(plan) and plan not in self.module.pipelined:
                     table += ".all()"
+                if frame.lines is self.module.root.lines:
+                    table = self._named(plan.alias, table, frame)
                 return [f"for {self.variable(plan.rel, plan.alias, frame)} in {table}"]
             case FunctionScan():
                 return self.sets.scan(plan, frame)

@@ -7,7 +7,7 @@ stay ordinary ones, because a bare scan has faster forms.
 from dataclasses import replace
 
 from exdbsql.engine.query.ir.expressions import Expr, conjuncts, true
-from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, holds_plan, provided_rels, used_rels
+from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, holds_plan, provided_rels, used_rels, walk
 from exdbsql.engine.query.ir.volatility import (
     differs_per_row,
     has_effects,
@@ -19,6 +19,8 @@ from exdbsql.engine.query.rules.common import Statistics, map_plans
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Rewrite WHERE, HAVING and ON."""
+    if not any(_divided(node)[0] for node in walk(plan) if type(node) in (Filter, Join)):
+        return plan
     changed: Plan = map_plans(plan, _changed)
     return changed
 

@@ -71,14 +71,14 @@ class Pipelining:
     def analyse(self, bound: BoundStatement) -> None:
         """Find the nodes of a statement. They are remembered by identity, so the statement must stay alive."""
         self._ctes = {number: part for number, part in bound.tables if isinstance(part, Plan)}
-        nodes = list(walk(evaluated_parts(bound)))
+        nodes = list(walk(evaluated_parts(bound) if bound.changes else bound.query))
         for node in nodes:
             self._wanted = node.limit if isinstance(node, Limit) else None
             if isinstance(node, With):
                 self._define(node)
             elif isinstance(node, Limit) and node.limit is not None:
                 self._visit(node.child)
-            elif isinstance(node, Exists) or _stops_at_match(node):
+            elif isinstance(node, (Exists, Quantified, InSubquery)) and _stops_at_match(node):
                 self._visit(node.plan)
             elif isinstance(node, Project) and _alternates(node):
                 self._visit(node.child)
@@ -188,11 +188,11 @@ def _alternates(plan: Project) -> bool:
     return isinstance(plan.child, (Derived, Filter, Join)) and is_volatile(plan.exprs) and differs_per_call(plan.child)
 
 
-def _stops_at_match(node: object) -> bool:
-    """Whether a node is an ANY, ALL or IN that PostgreSQL does not hash, and whose subquery has effects."""
-    if isinstance(node, Quantified) or (isinstance(node, InSubquery) and used_rels(node.plan)):
-        return has_effects(node.plan)
-    return False
+def _stops_at_match(node: Exists | Quantified | InSubquery) -> bool:
+    """Whether a subquery is read only up to its first match. PostgreSQL hashes all rows of an uncorrelated IN."""
+    if isinstance(node, InSubquery) and not used_rels(node.plan):
+        return False
+    return isinstance(node, Exists) or has_effects(node.plan)
 
 
 def _collects(plan: Plan) -> bool:

@@ -22,7 +22,7 @@ from exdbsql.engine.query.ir.plan import (
     rewrite,
     used_rels,
 )
-from exdbsql.engine.query.ir.volatility import differs_per_call, needs_guard
+from exdbsql.engine.query.ir.volatility import differs_per_call, differs_per_row, needs_guard
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 
 
@@ -86,7 +86,7 @@ def _push_groups(plan: Aggregate, conditions: list[Expr]) -> Plan:
 
 def _volatile_last(conditions: Sequence[Expr]) -> tuple[Expr, ...]:
     """A call such as ``pg_try_advisory_lock(id)`` then runs only for the rows that meet the other conditions."""
-    return tuple(sorted(conditions, key=differs_per_call) if len(conditions) > 1 else conditions)
+    return tuple(sorted(conditions, key=differs_per_row) if len(conditions) > 1 else conditions)
 
 
 def _stays_at(join: Join, condition: Expr) -> bool:
