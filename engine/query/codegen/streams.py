@@ -41,7 +41,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import differs_per_call
+from exdbsql.engine.query.ir.volatility import differs_per_call, needs_guard
 from exdbsql.engine.query.runtime.pipelines import Spool
 from exdbsql.schema.base.recursion import recursive
 
@@ -251,7 +251,7 @@ class StreamCompiler:
         build = partial(self._build_side, plan, frame)
         if used_rels((plan.right, plan.right_keys)) - provided_rels(plan.right):
             found = build(frame)
-        elif must_wait(self.module, (plan.right, plan.right_keys)):
+        elif must_wait(self.module, (plan.right, plan.right_keys)) and not _has_plain_right_side(plan):
             found = on_first_use(self.module, "right_side", build)
         else:
             found = build(self.module.root)
@@ -332,6 +332,14 @@ class StreamCompiler:
         body = Frame(self.module, [f"{p} = argument{i}" for i, p in enumerate(patterns) if "," in p])
         frame.define(name, arguments, body, code)
         return name
+
+
+def _has_plain_right_side(plan: Join) -> bool:
+    """Whether the right side only filters and joins tables. Deferring it would cost a test for each probe."""
+    side = plan.right, plan.right_keys
+    return all(isinstance(node, (Scan, Join)) for node in walk(side) if isinstance(node, Plan)) and not needs_guard(
+        side
+    )
 
 
 def _matches_one(plan: Join) -> bool:
