@@ -14,6 +14,7 @@ from exdbsql.engine.compat.level_1 import (
     grammar,
     numbers,
     patterns,
+    renames,
     texts,
 )
 from exdbsql.engine.compat.level_1.old_spellings import is_nested_join
@@ -37,6 +38,7 @@ MODULES: Final = (
     grammar,
     numbers,
     patterns,
+    renames,
     texts,
     binding_0,
     syntax,

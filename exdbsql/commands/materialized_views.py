@@ -113,7 +113,7 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
 def _query_of(session: CommandSession, view: Table) -> PlannedStatement:
     """Plan the query of a view, which takes its table locks."""
     qualifying = Names(session.permanent_dictionary, session.names.path._replace(schemas=()))
-    return _plan(session, shown_text(view.query or "", qualifying, query=True))
+    return _plan(session, shown_text(view.query or "", qualifying))
 
 
 def _query_rows(session: CommandSession, transaction: Transaction, view: Table) -> list[tuple[Any, ...]]:

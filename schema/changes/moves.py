@@ -86,9 +86,9 @@ class _Move:
                 key = value.name
         return (part, key), value
 
-    def _text(self, owner: str, text: str | None, *, query: bool = False) -> Any:
+    def _text(self, owner: str, text: str | None) -> Any:
         names = Names(self._dictionary, STORED_PATH._replace(database=split_name(owner)[0]))
-        return text and with_moved_names(text, names, self._renames["relation"], self._renames["type"], query=query)
+        return text and with_moved_names(text, names, self._renames["relation"], self._renames["type"])
 
     def type(self, one: SqlType) -> SqlType:
         if not is_user_defined(one.element or one):
@@ -109,7 +109,7 @@ class _Move:
             one,
             name=self.name(one.name),
             columns=tuple(self._column(one.name, column) for column in one.columns),
-            query=self._text(one.name, one.query, query=True),
+            query=self._text(one.name, one.query),
             checks=tuple(replace(check, expression=self._text(one.name, check.expression)) for check in one.checks),
             foreign_keys=tuple(replace(key, parent=self.name(key.parent)) for key in one.foreign_keys),
         )
@@ -125,7 +125,7 @@ class _Move:
         return replace(one, name=self.name(one.name), owned_by=owner)
 
     def view(self, one: View) -> View:
-        return replace(one, name=self.name(one.name), query=self._text(one.name, one.query, query=True))
+        return replace(one, name=self.name(one.name), query=self._text(one.name, one.query))
 
     def comment(self, key: CommentKey) -> CommentKey:
         name = self.name(key.name, "type" if key.name in self._renames["type"] else key.kind.lower())

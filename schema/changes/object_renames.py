@@ -18,8 +18,7 @@ from exdbsql.schema.changes.view_dependencies import (
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import RenameConstraint
 from exdbsql.schema.model.ddl_statements import AlterIndex, AlterSequence, AlterView
-from exdbsql.schema.model.expressions import with_renamed_sequence
-from exdbsql.schema.model.table import CommentKey, Table, View
+from exdbsql.schema.model.table import CommentKey, View
 from exdbsql.schema.model.table_rules import require_new_relation
 
 if TYPE_CHECKING:
@@ -32,7 +31,8 @@ def rename_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
         return rename_constraint(dictionary, table, RenameConstraint(stmt.name, stmt.new_name))
     if (index := dictionary.indexes.get(stmt.name)) is not None and index.exclusion is not None:
         return rename_exclusion(dictionary, index, stmt.new_name)
-    return _renamed(dictionary, stmt, "INDEX")
+    made = _renamed(dictionary, stmt, "INDEX")
+    return made if made is dictionary else with_renamed_constants(made, stmt.name, stmt.new_name)
 
 
 def rename_view(dictionary: "Dictionary", stmt: AlterView) -> "Dictionary":
@@ -63,18 +63,6 @@ def rename_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionar
     made = _renamed(dictionary, stmt, "SEQUENCE")
     if made is dictionary or stmt.new_name is None:
         return made
-
-    def follow(table: Table) -> Table:
-        columns = tuple(
-            c
-            if c.default is None
-            else replace(c, default=with_renamed_sequence(c.default, stmt.name, stmt.new_name or ""))
-            for c in table.columns
-        )
-        return table if columns == table.columns else replace(table, columns=columns)
-
-    users = sorted(made.references.keys(("name", stmt.name), "tables"))
-    made = made.changed(tables=made.tables.updated((name, follow(made.tables[name])) for name in users))
     return with_renamed_constants(made, stmt.name, stmt.new_name)
 
 

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.base.stored_names import is_temporary_name
+from exdbsql.schema.changes.column_mentions import Mention, mentions
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
 from exdbsql.schema.changes.routine_renames import with_followed_names, with_values
 from exdbsql.schema.changes.routine_uses import Use, database_of, described, entries_with
@@ -17,12 +17,10 @@ from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.parts import value_of
-from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.references import code_references, replaced
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.stored_texts import StoredText, texts_of, with_texts
 from exdbsql.schema.model.table import Table
 
@@ -129,56 +127,18 @@ def _after_column_changes(
     return made
 
 
-class _Mention(NamedTuple):
-    """A name that may mean a column. It is certain unless another relation has that name too."""
-
-    token: Token
-    is_certain: bool
-
-
 def _column_uses(before: "Dictionary", made: "Dictionary", relation: str, column: str) -> Iterator[Use]:
     yield from (Use(one) for one in made.triggers.get(relation, ()) if column in one.columns)
     for part, _, value in entries_with(made, ("columns", relation), ("type", relation)):
         for text in texts_of(part, value) if part in ("routines", "triggers") else ():
-            if any(_mentions(before, text, relation, column)):
+            if any(not one.is_label for one in _mentions(before, text, relation, column)):
                 yield Use(text.owner)
 
 
-def _mentions(before: "Dictionary", text: StoredText, relation: str, column: str) -> Iterator[_Mention]:
-    if not _applies(before, relation, text.owner):
-        return
-    if text.place == "condition":
-        yield from _named(tokenize(text.text), column, {"old", "new"}, is_unique=None)
-        return
-    names, tokens = _names(before, text), tokenize(text.text)
-    inputs = enumerate(text.owner.inputs, 1)
-    rows = {name for at, one in inputs if user_type_name(one.type) == relation for name in (one.name, f"${at}")}
-    statements = list(trees(text.text))
-    ends = [offset for offset, _ in statements[1:]] + [len(text.text)]
-    for (start, tree), end in zip(statements, ends, strict=True):
-        tables = {table: names.relation(table.parts) for table in table_nodes(tree)}
-        aliases = {(t.alias and t.alias.name) or bare_name(name) for t, name in tables.items() if name == relation}
-        others = [before.tables.get(name) for name in tables.values() if name != relation]
-        is_unique = not any(other is None or other.has_column(column) for other in others)
-        own = [one for one in tokens if start <= one.start < end]
-        yield from _named(own, column, aliases | rows, is_unique=is_unique if aliases else None)
-
-
-def _named(tokens: list[Token], column: str, qualifiers: set[str], *, is_unique: bool | None) -> Iterator[_Mention]:
-    """`is_unique` is None if an unqualified name cannot mean the column."""
-    for i, token in enumerate(tokens):
-        if token.value != column or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
-            continue
-        if any(one.is_symbol("(", ".") for one in tokens[i + 1 : i + 2]):
-            continue
-        previous = tokens[max(i - 1, 0)]
-        if previous.is_symbol("."):
-            qualifier = tokens[i - 3 if tokens[i - 2].is_symbol(")") else i - 2]
-            yield from [_Mention(token, True)] * (qualifier.value in qualifiers)
-        elif is_unique is not None and not (
-            previous.is_symbol("::") or previous.is_word("into", "update", "join", "from")
-        ):
-            yield _Mention(token, is_unique)
+def _mentions(before: "Dictionary", text: StoredText, relation: str, column: str) -> list[Mention]:
+    return (
+        list(mentions(_names(before, text), text, relation, column)) if _applies(before, relation, text.owner) else []
+    )
 
 
 def _with_renamed_column(before: "Dictionary", made: "Dictionary", relation: str, old: str, new: str) -> "Dictionary":
@@ -191,7 +151,7 @@ def _with_renamed_column(before: "Dictionary", made: "Dictionary", relation: str
 
 
 def _renamed(before: "Dictionary", relation: str, old: str, new: str, text: StoredText) -> str:
-    found = list(_mentions(before, text, relation, old))
+    found = _mentions(before, text, relation, old)
     is_captured = text.place == "body" and any(_mentions(before, text, relation, new))
     if is_captured or not all(one.is_certain for one in found):
         message = f'cannot rename column "{old}" while {described(before, Use(text.owner))} uses an ambiguous name'

@@ -1,6 +1,5 @@
 """Keeps stored text, signatures and triggers pointing at the same objects when names change or overloads appear."""
 
-import re
 from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -21,6 +20,8 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_calls import implied_label, trees
 from exdbsql.schema.model.stored_texts import Rewrite, StoredText, with_texts
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.tree import find_all, walk
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -119,7 +120,7 @@ def with_followed_names(
         for reference in code_references(text.text):
             if (new := renamed.get(old := reference.stored(names))) is not None:
                 alias = _alias(text.text, reference.start, bare_name(old)) * (bare_name(old) != bare_name(new))
-                edits[reference.start, reference.end] = reference.spelled(quote_name(new)) + alias
+                edits[reference.start, reference.end] = reference.pointing_at(new) + alias
         return replaced(text.text, edits)
 
     def new_type(text: str) -> str:
@@ -139,10 +140,14 @@ def with_followed_names(
 
 
 def _alias(text: str, start: int, name: str) -> str:
-    """The alias that keeps the old name of the relation at an offset, if the text uses it as a qualifier."""
-    tables = (table for offset, tree in trees(text) for table in table_nodes(tree) if offset + table.start == start)
-    is_needed = any(table.alias is None for table in tables) and re.search(rf"{re.escape(quote_name(name))}\.", text)
-    return f" AS {quote_name(name)}" if is_needed else ""
+    """The alias that keeps the old name of the relation at an offset, if the text refers to it by that name."""
+    for offset, tree in trees(text):
+        if any(offset + table.start == start and table.alias is None for table in table_nodes(tree)):
+            uses = [node for node in walk(tree) if isinstance(node, (nodes.ColumnRef, nodes.Star))]
+            locked = [table for clause in find_all(tree, nodes.LockingClause) for table in clause.tables]
+            if any(one.parts[:1] == (name,) for one in uses) or any(one.parts == (name,) for one in locked):
+                return f" AS {quote_name(name)}"
+    return ""
 
 
 def _with_types(routine: Routine, new_type: Callable[[str], str]) -> Routine:

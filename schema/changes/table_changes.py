@@ -12,7 +12,7 @@ from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, with
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
-from exdbsql.schema.model.expressions import referenced_sequences
+from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import Sequence, Table
@@ -142,7 +142,7 @@ def sequence_users(dictionary: "Dictionary", names: Collection[str]) -> list[tup
         for table in sorted(map(dictionary.table, users), key=lambda table: table.id)
         for column in table.columns
         if column.default is not None
-        for sequence in sorted(referenced_sequences(column.default).intersection(names))
+        for sequence in sorted(referenced_relations(column.default).intersection(names))
     ]
 
 

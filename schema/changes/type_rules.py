@@ -7,9 +7,9 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError
-from exdbsql.schema.model.canonical import with_renamed_type
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.queries import types_in_query
+from exdbsql.schema.model.references import with_renamed_type
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import find_type, relation_of
 from exdbsql.schema.model.table import IndexDef, Table, View

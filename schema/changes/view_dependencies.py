@@ -5,7 +5,7 @@ Only the binder knows what the names in a query refer to, so the query layer reg
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
@@ -13,10 +13,11 @@ from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.queries import mentioned_names
-from exdbsql.schema.model.references import names_in_string, with_renamed_string
+from exdbsql.schema.model.references import referenced_relations, with_renamed_string
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.model.stored_texts import StoredText, with_texts
 from exdbsql.schema.model.table import Table, View
 
 if TYPE_CHECKING:
@@ -126,10 +127,14 @@ def with_adapted_views(before: "Dictionary", after: "Dictionary", change: Relati
 
 @overridable
 def with_renamed_constants(dictionary: "Dictionary", name: str, new_name: str) -> "Dictionary":
-    """The dictionary in whose views constants such as that of ``nextval('s')`` follow a renamed relation."""
-    queries = {view: with_renamed_string(view.query, name, new_name) for view in _views_naming(dictionary, name)}
-    renamed = {view.name: replace(view, query=query) for view, query in queries.items() if query != view.query}
-    return _with_views(dictionary, renamed) if renamed else dictionary
+    """The dictionary in which constants such as that of ``nextval('s')`` follow a renamed relation."""
+    entries: dict[Entry, Any] = {}
+    for part in ("tables", "indexes", "views"):  # Routines and triggers follow later.
+        for key in sorted(dictionary.references.keys(("name", name), part)):
+            old = value_of(dictionary, part, key)
+            if (new := with_texts(part, old, lambda one: with_renamed_string(one.text, name, new_name))) != old:
+                entries[part, key] = new
+    return replace(dictionary.changed(**with_entries(dictionary, entries)), version=dictionary.version)
 
 
 def _with_views(dictionary: "Dictionary", views: Mapping[str, View]) -> "Dictionary":
@@ -141,7 +146,7 @@ def _with_views(dictionary: "Dictionary", views: Mapping[str, View]) -> "Diction
 @overridable
 def without_views_naming(dictionary: "Dictionary", sequence: str, *, cascade: bool) -> "Dictionary":
     """The dictionary without the views that take values from a sequence. Without `cascade`, such a view raises 2BP01."""
-    views = {view.name for view in _views_naming(dictionary, sequence) if names_in_string(view.query, sequence)}
+    views = {view.name for view in _views_naming(dictionary, sequence) if sequence in referenced_relations(view.query)}
     return _without(dictionary, views, f"sequence {sequence}", cascade) if views else dictionary
 
 

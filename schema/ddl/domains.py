@@ -16,9 +16,9 @@ from exdbsql.schema.model.domains import VALUE
 from exdbsql.schema.model.expressions import (
     check_expression,
     default_expression,
-    referenced_sequences,
     referenced_types,
 )
+from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.types.domain_types import Domain, DomainCheck
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import is_built_in, read_declared_type, unreserved_folder
@@ -107,7 +107,7 @@ def _with_constraint(reader: TokenReader, domain: Domain) -> Domain:
 
 def _independent(reader: TokenReader, expression: str) -> str:
     types = (name for name in referenced_types(expression) if name in reader.types or not unreserved_folder(name))
-    if referenced_sequences(expression) or not all(map(is_built_in, types)):
+    if referenced_relations(expression) or not all(map(is_built_in, types)):
         raise reader.not_supported("a sequence or a user-defined type in the definition of a domain")
     return expression
 

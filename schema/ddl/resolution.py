@@ -8,13 +8,17 @@ from collections.abc import Sequence
 from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, quote_name
 from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
-from exdbsql.schema.errors import Error
-from exdbsql.schema.model.ddl_statements import CreateRoutine, DdlStatement
-from exdbsql.schema.model.references import code_references, expression_references, query_references, replaced
+from exdbsql.schema.model.ddl_statements import DdlStatement
+from exdbsql.schema.model.references import (
+    implied_casts,
+    references_in,
+    replaced,
+)
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_calls import Call, calls_in
+from exdbsql.schema.model.stored_calls import calls_in
 
 __all__ = ["ResolvingReader", "resolved_ddl"]
 
@@ -35,27 +39,16 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
     reader = ResolvingReader(text, tokens, names)
     statement = read_ddl(reader)
     reader.expect_end()
-    references = list(expression_references(tokens)) if reader.kind != "database" else []
-    if reader.kind == "view" and tokens[0].is_word("create"):
-        references += query_references(text[: tokens[-1].end], next(one.end for one in tokens if one.is_word("as")))
-    for start, end in reader.slices if isinstance(statement, CreateRoutine) else ():
-        relations = (one for one in code_references(text[start:end]) if one.kind == "relation")
-        references += (one._replace(start=start + one.start, end=start + one.end) for one in relations)
-    for reference in references:
-        reader.resolve(reference)
-    for start, end in reader.slices if names.dictionary.routines or names.extensions else ():
-        for call in _calls(text[start:end]):
+    if casts := [start + at for start, end in reader.slices for at in implied_casts(text[start:end])]:
+        return resolved_ddl(replaced(text, {(at, at): "::regclass" for at in casts}), names)
+    for start, end in sorted(reader.slices):
+        with within(reader, start):
+            references, calls = references_in(text[start:end]), calls_in(text[start:end])
+        for reference in references:
+            reader.resolve(reference.shifted(start))
+        for call in calls:
             reader.resolve_call(call, start)
     return replaced(text, reader.replacements), None if reader.replacements else statement
-
-
-def _calls(text: str) -> tuple[Call, ...]:
-    try:
-        return calls_in(text)
-    except (
-        Error
-    ):  # The parts of CREATE TABLE ... LIKE are no expressions. They are resolved when they are put together.
-        return ()
 
 
 def _with_short_names(text: str, tokens: Sequence[Token]) -> str:

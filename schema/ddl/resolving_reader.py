@@ -56,7 +56,7 @@ class ResolvingReader(TokenReader):
         self._drops = tokens[0].is_word("drop")
         self._created: dict[tuple[str, ...], str] = {}
         self.slices: set[tuple[int, int]] = set()
-        """The spans that the parser has taken as text. They include all expressions, queries and bodies."""
+        """The spans of the expressions, queries and statements of a body, which the parser takes as text."""
 
     def slice(self, start: int, end: int) -> str:
         """The text between two offsets."""
@@ -188,13 +188,22 @@ class ResolvingReader(TokenReader):
             parts = (".".join(parts),)  # sequence functions also find a name with dots that lacks its quotes
             reference = reference._replace(parts=parts)
         with self.at(reference.start):
+            if reference.kind == "routine":
+                for routine in names.routines(parts)[:1]:
+                    self.replacements[reference.start, reference.end] = reference.pointing_at(routine.name)
+                return
+            if reference.kind == "relation" and parts == (self.recursive_name,):
+                return
             if reference.kind == "type" and names_folder_type(parts, self.types):
+                if reference.suffix is not None:
+                    return
                 self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[-1])}"
                 return
             stored = reference.stored(names)
-            is_catalog = reference.kind == "relation" and len(parts) == 1 and parts[0].startswith("pg_")
+            is_catalog = reference.kind != "type" and len(parts) == 1 and parts[0].startswith("pg_")
             if is_catalog and not names.is_relation(stored):
-                self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[0])}"
+                if reference.kind == "relation":
+                    self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[0])}"
                 return
             if reference.kind == "type" and stored not in names.dictionary.all_types:
                 if (folder := unreserved_folder(parts[-1])) is not None:
@@ -202,5 +211,5 @@ class ResolvingReader(TokenReader):
                 if reference.stored(Names(names.dictionary, STORED_PATH)) in names.dictionary.types:
                     raise ProgrammingError(f'type "{parts[-1]}" does not exist', sqlstate=UNDEFINED_OBJECT)
                 return
-        if stored != parts[-1] or len(parts) > 2:
-            self.replacements[reference.start, reference.end] = reference.spelled(quote_name(stored))
+        if stored != parts[-1] or len(parts) > 2 or reference.suffix is not None:
+            self.replacements[reference.start, reference.end] = reference.pointing_at(stored)

@@ -69,7 +69,7 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
     name = read_relation_name(reader)
     is_temporary |= is_temporary_name(name)
     draft = TableDraft(temporary_name(name) if is_temporary else name)
-    head = reader.slice(create.start, reader.offset)
+    head = reader.text[create.start : reader.offset]
     elements, clauses = _read_elements(reader, draft)
     tail_start = reader.previous_end()
     accept_storage(reader)
@@ -84,7 +84,9 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
     if on_commit is not None:
         table = replace(table, kind=TableKind.LOCAL, on_commit=on_commit)
     if clauses:
-        tail = reader.slice(tail_start, reader.previous_end())
+        for _, begin, end in (*draft.checks, *draft.generated):
+            reader.slice(begin, end)  # Their names are resolved now, although their columns are not known yet.
+        tail = reader.text[tail_start : reader.previous_end()]
         return CreateTableLike(table, if_not_exists, (), tuple(clauses), tuple(elements), head, tail)
     return CreateTable(table, if_not_exists, tuple(draft.sequences), exclusions=tuple(draft.exclusions))
 
@@ -160,7 +162,7 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> tuple[list[str], l
                 reader.accept("not", "valid")  # A new table has no rows, so the constraint is valid.
             else:
                 read_column(reader, draft)
-            elements.append(reader.slice(start, reader.previous_end()))
+            elements.append(reader.text[start : reader.previous_end()])
         if not reader.accept_symbol(","):
             break
     reader.expect_symbol(")")

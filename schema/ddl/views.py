@@ -48,6 +48,7 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
     with within(reader, start):
         query = canonical_query(reader.slice(start, reader.previous_end()))
     if is_recursive:
+        reader.recursive_name = bare_name(name)
         own, listed = quote_name(bare_name(name)), ", ".join(map(quote_name, columns))
         query = canonical_query(f"WITH RECURSIVE {own} ({listed}) AS ({query}) SELECT {listed} FROM {own}")
     return CreateView(

@@ -13,7 +13,7 @@ from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 
 _OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`?")
 _OPERATOR_MAY_END_IN_SIGN: Final = frozenset("~!@#%^&|`?")
-_KEYWORDS: Final = RESERVED_WORDS | frozenset(
+KEYWORDS: Final = RESERVED_WORDS | frozenset(
     [
         "at",
         "by",
@@ -105,7 +105,7 @@ def _shown(text: str, tokens: Sequence[Token], i: int) -> str:
 
 def _is_keyword(tokens: Sequence[Token], i: int) -> bool:
     token = tokens[i]
-    if token.kind is not TokenKind.WORD or token.value not in _KEYWORDS:
+    if token.kind is not TokenKind.WORD or token.value not in KEYWORDS:
         return False
     if (i and tokens[i - 1].is_symbol(".", "::")) or token.value in _NAMES_OF_TYPES - {"to"}:
         return False
@@ -220,45 +220,3 @@ def called_name(text: str) -> str | None:
     if tokens[0].is_word("cast", "array", "row", "not", "exists") or _closing(tokens[1:]) != len(tokens) - 2:
         return None
     return tokens[0].value
-
-
-_TYPES_BEFORE_STRINGS: Final = frozenset(["date", "time", "timestamp", "interval", "timestamptz"])
-
-
-def _is_type_before_string(tokens: Sequence[Token], i: int) -> bool:
-    token = tokens[i]
-    following = tokens[i + 1] if i + 1 < len(tokens) else None
-    if following is None or following.kind is not TokenKind.STRING:
-        return False
-    if token.kind is TokenKind.QUOTED_NAME:
-        return True
-    return token.kind is TokenKind.WORD and token.value not in _KEYWORDS and token.value not in _TYPES_BEFORE_STRINGS
-
-
-def with_renamed_type(text: str, name: str, new_name: str) -> str:
-    """Canonical text with a type called otherwise: behind ``::``, in a cast, before a string."""
-    for token, _ in reversed(type_references(text, name)):
-        text = text[: token.start] + quote_name(new_name) + text[token.end :]
-    return text
-
-
-def type_references(text: str, name: str) -> list[tuple[Token, bool]]:
-    """The tokens that name a type, each with whether it is the schema-qualified target of a cast."""
-    tokens = canonical_tokens(text)
-    places = []
-    casts: list[bool] = []
-    for i, token in enumerate(tokens):
-        before = tokens[i - 1] if i else None
-        if token.is_symbol("("):
-            casts.append(before is not None and before.is_word("cast"))
-        elif token.is_symbol(")") and casts:
-            casts.pop()
-        is_name = token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME) and token.value == name
-        qualified = i > 2 and tokens[i - 1].is_symbol(".") and tokens[i - 2].value == "public"
-        if qualified:
-            before = tokens[i - 3]
-        in_cast = before is not None and before.is_word("as") and bool(casts) and casts[-1]
-        after_colons = before is not None and before.is_symbol("::")
-        if is_name and (after_colons or in_cast or _is_type_before_string(tokens, i)):
-            places.append((token, qualified and (after_colons or in_cast)))
-    return places

@@ -31,13 +31,12 @@ from exdbsql.schema.base.stored_names import (
     stored_name,
     stored_schema,
 )
-from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
-from exdbsql.schema.model.expressions import referenced_sequences, referenced_types
+from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.queries import read_relations, types_in_query
-from exdbsql.schema.model.references import Reference, code_references, expression_references
+from exdbsql.schema.model.references import Reference, code_references, referenced_relations
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
@@ -214,7 +213,7 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
     if part in ("tables", "views") and value.query is not None:
         yield from (("columns", name) for name in sorted(read_relations(value.query)))
         yield from (("type", name) for name in sorted(types_in_query(value.query)))
-        yield from _token_terms(value.query, split_name(key)[0])
+        yield from _name_terms(value.query, split_name(key)[0])
 
 
 @text_cache(4096)
@@ -222,14 +221,15 @@ def expression_terms(text: str, database: str) -> tuple[Term, ...]:
     """The relations and types that an expression of a database may name."""
     if not any(sign in text for sign in _SIGNS_OF_REFERENCES):
         return ()
-    sequences = [("name", name) for name in sorted(referenced_sequences(text))]
-    return (*sequences, *(("type", name) for name in sorted(referenced_types(text))), *_token_terms(text, database))
+    sequences = [("name", name) for name in sorted(referenced_relations(text))]
+    return (*sequences, *(("type", name) for name in sorted(referenced_types(text))), *_name_terms(text, database))
 
 
-def _token_terms(text: str, database: str) -> Iterator[Term]:
+def _name_terms(text: str, database: str) -> Iterator[Term]:
     """The names that a rename or a move would rewrite."""
-    for reference in expression_references(tokenize(text)):
-        yield from _reference_terms(reference, database)
+    for reference in code_references(text):
+        if reference.kind != "relation":
+            yield from _reference_terms(reference, database)
 
 
 def _reference_terms(reference: Reference, database: str) -> Iterator[Term]:

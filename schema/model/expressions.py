@@ -13,10 +13,9 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import negated
-from exdbsql.schema.base.identifiers import did_you_mean, fold, quote_name, quote_text, truncate_name
+from exdbsql.schema.base.identifiers import did_you_mean, quote_name
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.canonical import called_name, canonical_text
 from exdbsql.schema.syntax import nodes
@@ -113,34 +112,6 @@ def with_renamed_column(expression: str, name: str, new_name: str) -> str:
 def called_function(expression: str) -> str | None:
     """The name of the function that a canonical expression consists of a call to, or None."""
     return called_name(expression)
-
-
-@text_cache(1024)
-def referenced_sequences(expression: str) -> frozenset[str]:
-    """The sequences that a canonical expression takes values from: ``nextval('s')``, ``currval``, ``setval``."""
-    found = set()
-    for call in find_all(_parse(expression), nodes.Call):
-        if call.name in ("nextval", "currval", "setval") and call.args:
-            literal = next(find_all(call.args[0], nodes.String), None)
-            if literal is not None:
-                found.add(_sequence_name(literal.value))
-    return frozenset(found)
-
-
-def with_renamed_sequence(expression: str, name: str, new_name: str) -> str:
-    """A canonical expression with a sequence called otherwise, where values are taken from it."""
-    tokens = tokenize(expression)
-    for i in range(len(tokens) - 1, 1, -1):
-        token, function = tokens[i], tokens[i - 2]
-        is_argument = token.kind is TokenKind.STRING and tokens[i - 1].is_symbol("(")
-        if is_argument and function.is_word("nextval", "currval", "setval") and _sequence_name(token.value) == name:
-            expression = expression[: token.start] + quote_text(quote_name(new_name)) + expression[token.end :]
-    return expression
-
-
-def _sequence_name(text: str) -> str:
-    last = text.removeprefix("public.").removeprefix('"public".')
-    return truncate_name(last[1:-1].replace('""', '"') if last.startswith('"') else fold(last))
 
 
 @text_cache(1024)

@@ -42,6 +42,7 @@ def table_nodes(root: nodes.Node) -> list[nodes.TableRef]:
         node, hidden = todo.pop()
         if isinstance(node, nodes.TableRef) and (len(node.parts) > 1 or node.parts[0] not in hidden):
             found.append(node)
+        target = node.table if isinstance(node, nodes.Change) else None  # No common table hides it.
         clause = node.with_ if isinstance(node, nodes.Statement) else None
         if clause is not None:
             names = [table.name for table in clause.tables]
@@ -50,7 +51,9 @@ def table_nodes(root: nodes.Node) -> list[nodes.TableRef]:
             ]
             hidden = hidden.union(names)
         todo += [
-            (child, hidden) for child in children(node) if not isinstance(child, (nodes.With, nodes.LockingClause))
+            (child, frozenset() if child is target else hidden)
+            for child in children(node)
+            if not isinstance(child, (nodes.With, nodes.LockingClause))
         ]
     return found
 

@@ -1,44 +1,71 @@
-"""Finds and replaces the names of relations and types in the text of a query or an expression."""
+"""Finds and replaces the names of relations and types in stored text. The syntax tree decides what is a name."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Final, NamedTuple
 
 from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name, quote_text
-from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, split_name
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, split_name
+from exdbsql.schema.base.tokens import Token, TokenKind, scan
 from exdbsql.schema.model.extensions import providers, with_shown_members
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.search_path import STORED_PATH, Names, split_identifiers
 from exdbsql.schema.model.stored_calls import Call, calls_in, trees
 from exdbsql.schema.syntax import nodes
-from exdbsql.schema.syntax.tree import walk
+from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.types.type_names import is_built_in, names_folder_type
 
 _IDENTIFIERS: Final = (TokenKind.WORD, TokenKind.QUOTED_NAME)
-_BEFORE_STRINGS: Final = RESERVED_WORDS | {"zone", "escape", "uescape", "value", "before", "after", "by"}
+_SEQUENCE_FUNCTIONS: Final = ("nextval", "currval", "setval")
+_RELATION_FUNCTIONS: Final = frozenset(
+    [
+        "pg_relation_size",
+        "pg_table_size",
+        "pg_indexes_size",
+        "pg_total_relation_size",
+        "pg_index_has_property",
+        "pg_index_column_has_property",
+    ]
+)
+"""The other functions whose first parameter is a regclass."""
+_CONSTANT_KINDS: Final = {"regclass": "string", "regtype": "type", "regproc": "routine", "regprocedure": "routine"}
 
 
 class Reference(NamedTuple):
     """A name in a text.
 
     Attributes:
-        kind: "relation", "type", "string" for a relation in a string constant, or "qualifier" for the schema and table
-            before a column.
+        kind: "relation", "type", "string" for a relation in a string constant, "routine" for a routine in one, or
+            "qualifier" for the schema and table before a column.
+        suffix: for a type or a routine in a string constant, what follows the name, such as ``[]``.
     """
 
     kind: str
     parts: tuple[str, ...]
     start: int
     end: int
+    suffix: str | None = None
 
     def stored(self, names: Names) -> str:
-        """The stored name of the object."""
+        """The stored name of the relation or type."""
         return names.type_or_relation(self.parts) if self.kind == "type" else names.relation(self.parts)
 
     def spelled(self, name: str) -> str:
         """The text that replaces this reference with `name`, which is SQL text."""
-        return quote_text(name) if self.kind == "string" else name
+        return quote_text(name + (self.suffix or "")) if self.kind == "string" or self.suffix is not None else name
+
+    def pointing_at(self, stored: str) -> str:
+        """Like `spelled`, for a stored name. The session reads a regtype or a regproc, so that needs its schema."""
+        needs_schema = SEPARATOR not in stored and (
+            self.suffix is not None or (self.kind == "type" and is_built_in(stored))
+        )
+        return self.spelled(f"{PUBLIC_SCHEMA}." * needs_schema + quote_name(stored))
+
+    def shifted(self, offset: int) -> "Reference":
+        """The reference in a text that has `offset` more characters before it."""
+        return self._replace(start=offset + self.start, end=offset + self.end)
 
 
 def replaced(text: str, replacements: Mapping[tuple[int, int], str]) -> str:
@@ -57,63 +84,100 @@ def dotted_name(tokens: Sequence[Token], at: int) -> list[Token]:
     return found
 
 
-def expression_references(tokens: Sequence[Token]) -> Iterator[Reference]:
-    """The possible user-defined types of casts and typed literals, and the relations that string constants name."""
-    calls = [""]
-    for i, token in enumerate(tokens):
-        before = tokens[max(i - 1, 0)]
-        if token.is_symbol("("):
-            calls.append(calls[-1] if before.is_symbol("(") else before.value)
-        elif token.is_symbol(")") and len(calls) > 1:
-            calls.pop()
-        elif token.kind is TokenKind.STRING:
-            after = [one.value for one in tokens[i + 1 : i + 3]]
-            is_first = before.is_symbol("(") and calls[-1] in ("nextval", "currval", "setval")
-            if (is_first and after[:1] != ["||"]) or after in (["::", "regclass"], ["as", "regclass"]):
-                yield Reference("string", split_identifiers(token.value), token.start, token.end)
-        elif not before.is_symbol(".") and (name := dotted_name(tokens, i)):
-            following = tokens[min(i + 2 * len(name) - 1, len(tokens) - 1)]
-            is_literal = following.kind is TokenKind.STRING and not token.is_word(*_BEFORE_STRINGS)
-            is_cast = before.is_symbol("::") or (before.is_word("as") and calls[-1] == "cast")
-            if (is_cast or is_literal) and (len(name) > 1 or not is_built_in(token.value)):
-                yield Reference("type", tuple(part.value for part in name), token.start, name[-1].end)
+@text_cache(4096)
+def references_in(text: str) -> tuple[Reference, ...]:
+    """The names in an expression, a query or a body. Unqualified built-in types are omitted."""
+    return tuple(one.shifted(offset) for offset, tree in trees(text) for one in _tree_references(text[offset:], tree))
 
 
-def query_references(text: str, offset: int = 0) -> Iterator[Reference]:
-    """The relations and qualifiers of the query that begins at `offset`."""
-    for start, root in trees(text[offset:]):
-        yield from _tree_references(text, root, offset + start)
-
-
-def _tree_references(text: str, root: nodes.Node, offset: int) -> Iterator[Reference]:
-    for table in table_nodes(root):
-        yield Reference("relation", table.parts, offset + table.start, offset + table.end)
+def _tree_references(text: str, root: nodes.Node) -> Iterator[Reference]:
+    yield from (Reference("relation", table.parts, table.start, table.end) for table in table_nodes(root))
+    constants: dict[nodes.String, str] = {}
     for node in walk(root):
-        if isinstance(node, (nodes.ColumnRef, nodes.Star)) and len(node.parts) > 1 + isinstance(node, nodes.ColumnRef):
-            start = offset + node.start
-            *_, last, _, _ = tokenize(text[start : offset + node.end])
-            parts = node.parts if isinstance(node, nodes.Star) else node.parts[:-1]
-            yield Reference("qualifier", parts, start, start + last.end)
+        match node:
+            case nodes.TypeName(start, _, parts) if _may_be_user_type(parts):
+                yield Reference("type", parts, start, _name_end(text, start, parts))
+            case nodes.ColumnRef(start, parts) if len(parts) > 2:
+                yield Reference("qualifier", parts[:-1], start, _name_end(text, start, parts[:-1]))
+            case nodes.Star(start, parts) if len(parts) > 1:
+                yield Reference("qualifier", parts, start, _name_end(text, start, parts))
+            case nodes.Cast():
+                constants.update(_cast_constants(node))
+            case nodes.Call() if (argument := _first_argument(node, _SEQUENCE_FUNCTIONS)) is not None:
+                while isinstance(argument, nodes.Cast):
+                    argument = argument.operand
+                if isinstance(argument, nodes.String):
+                    constants[argument] = "string"
+    for constant, kind in constants.items():
+        yield from _constant_reference(text, constant, kind)
 
 
-@text_cache(1024)
-def code_references(text: str) -> tuple[Reference, ...]:
-    """The relations and types that a body, a condition or the default of an argument names."""
-    relations = (
-        Reference("relation", table.parts, offset + table.start, offset + table.end)
-        for offset, tree in trees(text)
-        for table in table_nodes(tree)
-    )
-    found = (*expression_references(tokenize(text)), *relations)
-    return tuple(one for one in found if len(one.parts) < 2 or one.parts[-2] not in SYSTEM_SCHEMAS)
+def _may_be_user_type(parts: tuple[str, ...]) -> bool:
+    return len(parts) > 1 or not (is_built_in(parts[0]) or parts[0] in _CONSTANT_KINDS)
 
 
-def _rewritten(text: str, new_name: Callable[[Reference], str | None], *, query: bool) -> str:
-    found = [*expression_references(tokenize(text)), *(query_references(text) if query else ())]
-    return replaced(text, {(one.start, one.end): one.spelled(new) for one in found if (new := new_name(one))})
+def _name_end(text: str, start: int, parts: tuple[str, ...]) -> int:
+    *_, last = islice(scan(text, start), 2 * len(parts) - 1)
+    return last.end
 
 
-def shown_text(text: str, names: Names, *, query: bool = False) -> str:
+def _first_argument(call: nodes.Call, functions: Collection[str]) -> nodes.Expression | None:
+    return call.args[0] if call.args and call.name in functions and call.schema in (None, "pg_catalog") else None
+
+
+def _cast_constants(cast: nodes.Cast) -> Iterator[tuple[nodes.String, str]]:
+    """The constants that a cast reads as the names of objects, each with its kind of reference."""
+    *schema, name = cast.type.parts
+    if name in _CONSTANT_KINDS and schema in ([], ["pg_catalog"]):
+        if isinstance(cast.operand, nodes.Array):
+            values = cast.operand.elements
+        else:
+            values = [] if cast.type.is_array else [cast.operand]
+        yield from ((one, _CONSTANT_KINDS[name]) for one in values if isinstance(one, nodes.String))
+
+
+def _constant_reference(text: str, constant: nodes.String, kind: str) -> Iterator[Reference]:
+    value, start, end = constant.value, constant.start, next(scan(text, constant.start)).end
+    if kind == "string":
+        if not is_oid_text(value):
+            yield Reference(kind, split_identifiers(value), start, end)
+    elif name := dotted_name(list(scan(value)), 0):
+        parts = tuple(token.value for token in name)
+        if kind == "routine" or _may_be_user_type(parts):
+            yield Reference(kind, parts, start, end, value[name[-1].end :])
+
+
+def is_oid_text(text: str) -> bool:
+    """Whether the input of a type such as regclass is an OID, and not a name."""
+    return text == "-" or (text.isascii() and text.isdigit() and len(text) <= 10)
+
+
+def implied_casts(text: str) -> Iterator[int]:
+    """The end of each string constant that is a regclass only because of the function that takes it."""
+    for offset, tree in trees(text) if "pg_" in text.lower() else ():
+        for call in find_all(tree, nodes.Call):
+            if isinstance(argument := _first_argument(call, _RELATION_FUNCTIONS), nodes.String):
+                yield next(scan(text, offset + argument.start)).end
+
+
+def code_references(text: str) -> list[Reference]:
+    """The relations and types that a text names outside the system schemas."""
+    found = (one for one in references_in(text) if one.kind not in ("qualifier", "routine"))
+    return [one for one in found if len(one.parts) < 2 or one.parts[-2] not in SYSTEM_SCHEMAS]
+
+
+def referenced_relations(text: str) -> frozenset[str]:
+    """The stored names of the relations in the string constants of a stored text, as in ``nextval('s')``."""
+    return frozenset(_spelled_name(one) for one in code_references(text) if one.kind == "string")
+
+
+def _spelled_name(reference: Reference) -> str:
+    """The stored name that a reference spells. The name of a sequence may have dots and lack its quotes."""
+    parts = reference.parts
+    return ".".join(parts[1:] if len(parts) > 1 and parts[0] == PUBLIC_SCHEMA else parts)
+
+
+def shown_text(text: str, names: Names) -> str:
     """A stored expression or query as the session would write it."""
     known = names.dictionary
     stored_names = Names(known, STORED_PATH)
@@ -122,10 +186,15 @@ def shown_text(text: str, names: Names, *, query: bool = False) -> str:
         if reference.kind == "qualifier" or (reference.kind == "type" and reference.parts[:-1] == ("pg_catalog",)):
             return None
         stored = reference.stored(stored_names)
+        if reference.kind == "routine":
+            return names.shown_routine(stored) if stored in known.routines else None
         exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)
         return names.shown(stored) if exists else None
 
-    text = _rewritten(_with_qualified_members(text, stored_names, names.path.database), shown, query=query)
+    text = _with_qualified_members(text, stored_names, names.path.database)
+    text = replaced(
+        text, {(one.start, one.end): one.spelled(new) for one in references_in(text) if (new := shown(one))}
+    )
     calls = ((call, call.stored(names.path.database)) for call in (calls_in(text) if known.routines else ()))
     routines = {
         (call.start, call.end): names.shown_routine(stored, qualified=len(call.parts) > 1)
@@ -137,7 +206,7 @@ def shown_text(text: str, names: Names, *, query: bool = False) -> str:
 
 def _with_qualified_members(text: str, names: Names, database: str) -> str:
     """A schema file names the members of folders as its author wrote them. This gives them their stored spelling."""
-    types = (one for one in expression_references(tokenize(text)) if one.kind == "type")
+    types = (one for one in references_in(text) if one.kind == "type" and one.suffix is None)
     found: list[Reference | Call] = [one for one in types if names_folder_type(one.parts, names.types)]
     for call in calls_in(text) if names.extensions else ():
         if providers(call.parts[-1]) and call.stored(database) not in names.dictionary.routines:
@@ -145,28 +214,31 @@ def _with_qualified_members(text: str, names: Names, database: str) -> str:
     return replaced(text, {(one.start, one.end): f"pg_catalog.{quote_name(one.parts[-1])}" for one in found})
 
 
-def names_in_string(text: str, name: str) -> list[Reference]:
-    """The string constants of a stored text that name a relation."""
-    found = expression_references(tokenize(text)) if "'" in text or "$" in text else ()
-    return [one for one in found if one.kind == "string" and one.parts[-1:] == (name,)]
-
-
 def with_renamed_string(text: str, name: str, new_name: str) -> str:
     """A stored text in which the string constants that name a relation follow its new stored name."""
-    found = names_in_string(text, name)
-    return replaced(text, {(one.start, one.end): one.spelled(quote_name(new_name)) for one in found})
+    found = (one for one in code_references(text) if one.kind == "string" and _spelled_name(one) == name)
+    return replaced(text, {(one.start, one.end): one.pointing_at(new_name) for one in found})
 
 
-def with_moved_names(
-    text: str, names: Names, relations: Mapping[str, str], types: Mapping[str, str], *, query: bool = False
-) -> str:
+@overridable
+def with_renamed_type(text: str, name: str, new_name: str) -> str:
+    """A stored text in which the references to a type follow its new stored name."""
+    found = (one for one in code_references(text) if one.kind == "type" and _spelled_name(one) == name)
+    return replaced(text, {(one.start, one.end): one.pointing_at(new_name) for one in found})
+
+
+@overridable
+def movable_references(text: str) -> list[Reference]:
+    """The references that follow a relation or a type to another schema."""
+    return [one for one in references_in(text) if one.kind != "routine"]
+
+
+def with_moved_names(text: str, names: Names, relations: Mapping[str, str], types: Mapping[str, str]) -> str:
     """A stored expression or query after objects have got other stored names. `names` are those of its database."""
-
-    def moved(reference: Reference) -> str | None:
-        stored = reference.stored(names)
-        new = (types if reference.kind == "type" and stored in names.dictionary.types else relations).get(stored)
-        if new is None:
-            return None
-        return ".".join(map(quote_name, split_name(new)[1:] if reference.kind == "qualifier" else (new,)))
-
-    return _rewritten(text, moved, query=query)
+    edits = {}
+    for one in movable_references(text):
+        stored = names.relation(one.parts[-2:]) if one.kind == "qualifier" else one.stored(names)
+        if new := (types if one.kind == "type" and stored in names.dictionary.types else relations).get(stored):
+            qualifier = ".".join(map(quote_name, split_name(new)[1:]))
+            edits[one.start, one.end] = qualifier if one.kind == "qualifier" else one.pointing_at(new)
+    return replaced(text, edits)

@@ -5,6 +5,7 @@ from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.identifiers import NOT_A_NAME
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, stored_name
@@ -35,16 +36,18 @@ def trees(text: str) -> Iterator[tuple[int, nodes.Node]]:
     """The offset and the tree of an expression, a query, or each statement of a body."""
     for piece, offset in split_statements(text):
         first = next(scan(piece))
-        if first.is_word(*STATEMENT_WORDS):
-            yield offset, bind_stored(parse_statement, piece).tree
-            continue
+        is_statement = first.is_word(*STATEMENT_WORDS)
         try:
-            tree: nodes.Node = bind_stored(parse_expression, piece)
+            tree = _tree(piece, is_statement)
         except Error:
-            if not first.is_symbol("("):
+            if not (first.is_symbol("(") or (is_statement and first.value not in NOT_A_NAME)):
                 raise
-            tree = bind_stored(parse_statement, piece).tree
+            tree = _tree(piece, not is_statement)  # A query may be in parentheses, and a column may be named update.
         yield offset, tree
+
+
+def _tree(text: str, is_statement: bool) -> nodes.Node:
+    return bind_stored(parse_statement, text).tree if is_statement else bind_stored(parse_expression, text)
 
 
 def implied_label(text: str, call: Call) -> int | None:

@@ -30,6 +30,8 @@ class TokenReader:
         self.types = types
         self.replacements: dict[tuple[int, int], str] = {}
         """By span, the stored names that differ from the text (:mod:`exdbsql.schema.ddl.resolution`)."""
+        self.recursive_name: str | None = None
+        """The name by which the query of a recursive view refers to itself."""
         self._tokens = tokens
         self._next = 0
         self._end = len(text) if end is None else end

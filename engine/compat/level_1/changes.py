@@ -52,7 +52,6 @@ def _one_by_one(_: AnyFunction, actions: Iterable[AlterAction]) -> list[tuple[Al
     alter_changes.without_sequence_defaults,
     alter_identity.with_sequence_type,
     enum_changes.with_renamed_literals,
-    view_dependencies.with_renamed_constants,
     view_dependencies.without_views_naming,
 )
 def _unchanged(_: AnyFunction, dictionary: Dictionary, *arguments: Any, **options: Any) -> Dictionary:

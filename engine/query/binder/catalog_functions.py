@@ -22,14 +22,14 @@ from exdbsql.engine.query.catalog.lookups import Lookups, elementwise
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.information_functions import IDENTIFIER_TYPES, SIGNATURES, Overloads
 from exdbsql.engine.query.functions.signatures import Function, resolve
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
-from exdbsql.schema.model.search_path import ALL_NAMES, note_names
+from exdbsql.schema.model.search_path import ALL_NAMES, note_names, split_identifiers
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import children, walk
 from exdbsql.schema.types.sql_types import OID, REGPROC, TEXT, SqlType, array_of
@@ -61,8 +61,18 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
         raise binder.context.error(node, f"cannot cast type {arg.type} to {target}", sqlstate.CANNOT_COERCE)
     if given.is_text and _called(_consumer(binder.context, node)) in ("nextval", "currval", "setval"):
         return arg
+    if kind == "regclass" and isinstance(node.operand, syntax.String) and not brackets:
+        arg = _with_schema(binder.context, arg, node.operand.value)
     oid = _converted(binder.context, arg, kind, "oid") if given.is_text else arg
     return _converted(binder.context, oid, kind, "name") if _is_printed(binder.context, node, given.is_integer) else oid
+
+
+def _with_schema(context: StatementContext, value: Expr, name: str) -> Expr:
+    """A constant of a stored text that names a relation. The session's search path must not change its meaning."""
+    session, parts = context.session_names, split_identifiers(name)
+    if session is None or session.path.database or len(parts) > 1 or not context.names.path.is_stored:
+        return value
+    return Const(TEXT, False, session.qualified(parts[0])) if session.is_relation(parts[0]) else value
 
 
 def identifier_variable(context: StatementContext, node: syntax.Expression, value: Expr) -> Expr:

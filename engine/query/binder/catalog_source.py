@@ -118,7 +118,7 @@ class BoundSource(CatalogSource):
         )
         for slot, t in zip(binder.context.slots, types, strict=False):
             slot.type = t
-        return f"RETURN {shown_text(deparse(binder, node, routine.body, self.names, pretty=False), self.names, query=True)}"
+        return f"RETURN {shown_text(deparse(binder, node, routine.body, self.names, pretty=False), self.names)}"
 
     def expression_type(self, text: str, table: Table) -> SqlType:
         binder, nodes = bind_stored(self._parsed, text, table)
@@ -127,7 +127,7 @@ class BoundSource(CatalogSource):
     def _statement_sql(self, text: str, routine: Routine | None = None) -> str:
         if self.names.extensions:
             text = resolver().qualified_statement(text, routine, self.names)
-        return shown_text(text, self.names, query=True)
+        return shown_text(text, self.names)
 
     def query_sql(self, name: str) -> str:
         query = self._statement_sql(resolver().resolved_query(self.queries[name], self.dictionary))

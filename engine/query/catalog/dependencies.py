@@ -13,9 +13,8 @@ from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
-from exdbsql.schema.model.expressions import referenced_sequences
 from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.references import code_references
+from exdbsql.schema.model.references import code_references, referenced_relations
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
@@ -80,7 +79,7 @@ def _of_types(source: CatalogSource) -> _Edges:
 def _of_defaults(source: CatalogSource) -> _Edges:
     for oid, table, column, text in defaults(source):
         yield _address("pg_attrdef", oid), _address("pg_class", table, column), "a"
-        for sequence in sorted(referenced_sequences(text)):
+        for sequence in sorted(referenced_relations(text)):
             yield _address("pg_attrdef", oid), _relation(sequence), "n"
 
 

@@ -24,6 +24,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.references import is_oid_text
 from exdbsql.schema.model.search_path import missing_schema, split_identifiers
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.registry import TYPES
@@ -43,7 +44,7 @@ class Lookups:
 
     def oid(self, kind: str, text: str) -> int:
         """Read a value of an object identifier type such as regclass."""
-        if text == "-" or (text.isascii() and text.isdigit() and len(text) <= 10):
+        if is_oid_text(text):
             return int(text.replace("-", "0"))
         parts = split_identifiers(text)
         if kind == "regtype":
