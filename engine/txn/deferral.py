@@ -37,7 +37,7 @@ class Deferral:
 
     def defers(self, trigger: Trigger) -> bool:
         """Whether the events of a trigger wait for the commit."""
-        said = self._said.get(trigger.name, self._said.get(None, trigger.is_initially_deferred))
+        said = self._said.get(trigger.constraint_name, self._said.get(None, trigger.is_initially_deferred))
         return trigger.is_deferrable and said
 
     def deferred_of(self, store: TableStore) -> frozenset[str]:
@@ -73,7 +73,9 @@ def named_constraints(
         found: list[Deferrable] = [one.key for one in references if one.key.name == name]
         found += [key for _, key in keys if key.name == name]
         triggers = (one for listed in definitions.dictionary.triggers.values() for one in listed if one.is_constraint)
-        deferrable = [key.deferrable for key in found] + [one.is_deferrable for one in triggers if one.name == name]
+        deferrable = [key.deferrable for key in found] + [
+            one.is_deferrable for one in triggers if one.constraint_name == name
+        ]
         if not deferrable:
             raise ProgrammingError(f'constraint "{name}" does not exist', sqlstate=UNDEFINED_OBJECT)
         if not all(deferrable):

@@ -6,7 +6,7 @@ sign after an operator is a token of its own, so ``a!=-1`` is a comparison.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from enum import Enum
 from itertools import islice
@@ -140,6 +140,16 @@ def tokenize(text: str) -> list[Token]:
     if tokens and tokens[-1].kind is TokenKind.UNFINISHED:
         raise unfinished_error(text, tokens[-1])
     return tokens
+
+
+def closing_token(tokens: Iterable[Token]) -> Token | None:
+    """The parenthesis or bracket that closes the first token."""
+    depth = 0
+    for token in tokens:
+        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
+        if depth == 0:
+            return token
+    return None
 
 
 def unfinished_error(text: str, token: Token) -> ProgrammingError:

@@ -13,8 +13,8 @@ from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.alter_changes import drop_column
 from exdbsql.schema.changes.comment_moves import moved_comments
-from exdbsql.schema.changes.type_rules import check_composite, in_use, with_renamed_casts
-from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.changes.type_rules import check_composite, in_use
+from exdbsql.schema.changes.view_dependencies import resolver, with_renamed_constants
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.row_types import find_type, relation_of, row_type_name
@@ -112,7 +112,7 @@ def with_current_types(before: "Dictionary", made: "Dictionary", statement: ddl.
     version, renames = made.version, _renames(before, made, statement, changed)
     for name in sorted(changed):
         if name in renames and name not in before.types:
-            made = with_renamed_casts(made, name, renames[name])
+            made = with_renamed_constants(made, name, renames[name], is_type=True)
         elif name not in renames and find_type(made, name) is None:
             made = _without_users(before, made, name, cascade=getattr(statement, "cascade", False))
         if isinstance(statement, ddl.AlterTable) and name == statement.name and name not in renames:

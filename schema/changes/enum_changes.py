@@ -16,8 +16,8 @@ from exdbsql.schema.changes.type_rules import (
     tables_with_type,
     type_missing,
     type_names,
-    with_renamed_casts,
 )
+from exdbsql.schema.changes.view_dependencies import with_renamed_constants
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AddLabel,
@@ -136,7 +136,7 @@ def _with_type(dictionary: "Dictionary", old: SqlType, made: SqlType, renamed: R
         return replace(one, type=made if one.type.element is None else array_of(made), default=default)
 
     if old.name != made.name:
-        dictionary = with_renamed_casts(dictionary, old.name, made.name)
+        dictionary = with_renamed_constants(dictionary, old.name, made.name, is_type=True)
     tables = [dictionary.tables[name] for name in tables_with_type(dictionary, old.name)]
     changed = [replace(one, columns=tuple(map(column, one.columns))) for one in tables]
     kinds = ("TYPE", "COLUMN") if old.is_composite else ("TYPE",)

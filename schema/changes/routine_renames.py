@@ -13,7 +13,7 @@ from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.ddl_statements import AlterDomain
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.queries import table_nodes
-from exdbsql.schema.model.references import code_references, replaced
+from exdbsql.schema.model.references import code_references, references_in, replaced
 from exdbsql.schema.model.routine_lookup import support_functions
 from exdbsql.schema.model.routine_types import user_type_name, user_type_text
 from exdbsql.schema.model.routines import Routine
@@ -121,6 +121,9 @@ def with_followed_names(
             if (new := renamed.get(old := reference.stored(names))) is not None:
                 alias = _alias(text.text, reference.start, bare_name(old)) * (bare_name(old) != bare_name(new))
                 edits[reference.start, reference.end] = reference.pointing_at(new) + alias
+        for one in references_in(text.text):
+            if one.kind == "qualifier" and names.relation(one.parts[-2:]) in relations:
+                edits[one.start, one.end] = quote_name(one.parts[-1])
         return replaced(text.text, edits)
 
     def new_type(text: str) -> str:
@@ -145,7 +148,7 @@ def _alias(text: str, start: int, name: str) -> str:
         if any(offset + table.start == start and table.alias is None for table in table_nodes(tree)):
             uses = [node for node in walk(tree) if isinstance(node, (nodes.ColumnRef, nodes.Star))]
             locked = [table for clause in find_all(tree, nodes.LockingClause) for table in clause.tables]
-            if any(one.parts[:1] == (name,) for one in uses) or any(one.parts == (name,) for one in locked):
+            if any(name in one.parts[:2] for one in uses) or any(one.parts == (name,) for one in locked):
                 return f" AS {quote_name(name)}"
     return ""
 

@@ -1,18 +1,16 @@
 """Checks the dependencies between user-defined types and the objects that use them."""
 
-from collections.abc import Callable, Container, Iterable, Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Container, Iterable, Mapping
+from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.queries import types_in_query
-from exdbsql.schema.model.references import with_renamed_type
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import find_type, relation_of
-from exdbsql.schema.model.table import IndexDef, Table, View
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.table_rules import MAX_COLUMNS, index_expressions
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.composite_types import MAX_NESTING, Composite
@@ -131,34 +129,6 @@ def in_use(dropped: str, lines: list[str]) -> ProgrammingError:
     hint = "Use DROP ... CASCADE to drop the dependent objects too."
     state = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
     return ProgrammingError(message, sqlstate=state, detail="\n".join(lines), hint=hint)
-
-
-def with_renamed_casts(dictionary: "Dictionary", name: str, new_name: str) -> "Dictionary":
-    """The dictionary whose expressions and queries use the new name of a type."""
-
-    def text(expression: str | None) -> Any:
-        return expression and with_renamed_type(expression, name, new_name)
-
-    def table(one: Table) -> Table:
-        columns = tuple(replace(c, default=text(c.default), generated=text(c.generated)) for c in one.columns)
-        checks = tuple(replace(check, expression=text(check.expression)) for check in one.checks)
-        return replace(one, columns=columns, checks=checks)
-
-    def index(one: IndexDef) -> IndexDef:
-        parts = tuple(replace(part, expression=text(part.expression)) for part in one.columns)
-        return replace(one, columns=parts, where=text(one.where))
-
-    def view(one: View) -> View:
-        return replace(one, query=text(one.query))
-
-    def users(part: str, change: Callable[[Any], Any]) -> Any:
-        entries = getattr(dictionary, part)
-        made = ((key, change(entries[key])) for key in sorted(dictionary.references.keys(("type", name), part)))
-        return entries.updated((key, new) for key, new in made if new != entries[key])
-
-    return replace(
-        dictionary, tables=users("tables", table), indexes=users("indexes", index), views=users("views", view)
-    )
 
 
 def _uses(name: str, table: Table) -> list[str]:

@@ -15,9 +15,9 @@ from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.queries import mentioned_names
-from exdbsql.schema.model.references import referenced_relations, with_renamed_string
+from exdbsql.schema.model.references import referenced_relations, with_renamed_string, with_renamed_type
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.stored_texts import StoredText, with_texts
+from exdbsql.schema.model.stored_texts import Rewrite, StoredText, with_texts
 from exdbsql.schema.model.table import Table, View
 
 if TYPE_CHECKING:
@@ -126,13 +126,21 @@ def with_adapted_views(before: "Dictionary", after: "Dictionary", change: Relati
 
 
 @overridable
-def with_renamed_constants(dictionary: "Dictionary", name: str, new_name: str) -> "Dictionary":
-    """The dictionary in which constants such as that of ``nextval('s')`` follow a renamed relation."""
+def with_renamed_constants(
+    dictionary: "Dictionary", name: str, new_name: str, *, is_type: bool = False
+) -> "Dictionary":
+    """The dictionary whose casts, and constants such as that of ``nextval('s')``, follow a renamed relation or type."""
+    rename = with_renamed_type if is_type else with_renamed_string
+    return with_rewritten_users(dictionary, name, lambda stored: rename(stored.text, name, new_name))
+
+
+def with_rewritten_users(dictionary: "Dictionary", name: str, rewrite: Rewrite) -> "Dictionary":
+    """The dictionary with new texts in the tables, indexes and views that may have a name in a cast or a constant."""
     entries: dict[Entry, Any] = {}
     for part in ("tables", "indexes", "views"):  # Routines and triggers follow later.
-        for key in sorted(dictionary.references.keys(("name", name), part)):
+        for key in sorted({key for word in ("name", "type") for key in dictionary.references.keys((word, name), part)}):
             old = value_of(dictionary, part, key)
-            if (new := with_texts(part, old, lambda one: with_renamed_string(one.text, name, new_name))) != old:
+            if (new := with_texts(part, old, rewrite)) != old:
                 entries[part, key] = new
     return replace(dictionary.changed(**with_entries(dictionary, entries)), version=dictionary.version)
 

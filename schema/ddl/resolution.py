@@ -7,7 +7,8 @@ from collections.abc import Sequence
 
 from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, quote_name
 from exdbsql.schema.base.statements import split_tokens
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.base.tokens import Token, TokenKind, closing_token, scan, tokenize
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
@@ -18,7 +19,7 @@ from exdbsql.schema.model.references import (
     replaced,
 )
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_calls import calls_in
+from exdbsql.schema.model.stored_calls import calls_in, implied_label
 
 __all__ = ["ResolvingReader", "resolved_ddl"]
 
@@ -39,16 +40,32 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
     reader = ResolvingReader(text, tokens, names)
     statement = read_ddl(reader)
     reader.expect_end()
-    if casts := [start + at for start, end in reader.slices for at in implied_casts(text[start:end])]:
-        return resolved_ddl(replaced(text, {(at, at): "::regclass" for at in casts}), names)
+    for start, end in reader.slices:
+        with within(reader, start):  # The parser has not yet read the expressions beside a LIKE clause.
+            references_in(text[start:end])
+    if casts := {(start, end): new for start, end in reader.slices if (new := _with_casts(text[start:end], names))}:
+        return resolved_ddl(replaced(text, casts), names)
     for start, end in sorted(reader.slices):
-        with within(reader, start):
-            references, calls = references_in(text[start:end]), calls_in(text[start:end])
-        for reference in references:
+        for reference in references_in(text[start:end]):
             reader.resolve(reference.shifted(start))
-        for call in calls:
+        for call in calls_in(text[start:end]):
             reader.resolve_call(call, start)
     return replaced(text, reader.replacements), None if reader.replacements else statement
+
+
+def _with_casts(text: str, names: Names) -> str | None:
+    """The text with explicit casts for ``pg_table_size('t')`` and ``mood('ok')``, or None if it has no such form."""
+    edits = {(at, at): "::regclass" for at in implied_casts(text)}
+    for call in calls_in(text) if names.dictionary.types else ():
+        is_type = call.arguments == 1 and names.type(call.parts) in names.dictionary.types
+        if is_type and not (names.routines(call.parts) or resolver().is_built_in_function(call.parts[-1])):
+            closing = closing_token(scan(text, call.end))
+            assert closing is not None
+            edits[call.start, call.end] = "CAST"
+            edits[closing.start, closing.end] = f" AS {text[call.start : call.end]})"
+            if (at := implied_label(text, call)) is not None:
+                edits[at, at] = f" AS {quote_name(call.parts[-1])}"
+    return replaced(text, edits) if edits else None
 
 
 def _with_short_names(text: str, tokens: Sequence[Token]) -> str:

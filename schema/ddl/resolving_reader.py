@@ -190,7 +190,9 @@ class ResolvingReader(TokenReader):
         with self.at(reference.start):
             if reference.kind == "routine":
                 for routine in names.routines(parts)[:1]:
-                    self.replacements[reference.start, reference.end] = reference.pointing_at(routine.name)
+                    self.replacements[reference.start, reference.end] = reference.spelled(
+                        names.shown_routine(routine.name, qualified=True)
+                    )
                 return
             if reference.kind == "relation" and parts == (self.recursive_name,):
                 return

@@ -6,8 +6,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, split_name
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, bare_name, split_name
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
 from exdbsql.schema.model.extensions import providers, with_shown_members
 from exdbsql.schema.model.queries import table_nodes
@@ -31,6 +30,10 @@ _RELATION_FUNCTIONS: Final = frozenset(
 )
 """The other functions whose first parameter is a regclass."""
 _CONSTANT_KINDS: Final = {"regclass": "string", "regtype": "type", "regproc": "routine", "regprocedure": "routine"}
+_SYSTEM_TYPES: Final = frozenset(
+    [*_CONSTANT_KINDS, "regnamespace", "regrole", "oid", "name", "jsonpath", "int2vector", "oidvector"]
+)
+"""In a cast, these hide a type or a table of their name."""
 
 
 class Reference(NamedTuple):
@@ -57,7 +60,7 @@ class Reference(NamedTuple):
         return quote_text(name + (self.suffix or "")) if self.kind == "string" or self.suffix is not None else name
 
     def pointing_at(self, stored: str) -> str:
-        """Like `spelled`, for a stored name. The session reads a regtype or a regproc, so that needs its schema."""
+        """Like `spelled`, for a stored name. The session reads a regtype, so that needs its schema."""
         needs_schema = SEPARATOR not in stored and (
             self.suffix is not None or (self.kind == "type" and is_built_in(stored))
         )
@@ -95,6 +98,8 @@ def _tree_references(text: str, root: nodes.Node) -> Iterator[Reference]:
     constants: dict[nodes.String, str] = {}
     for node in walk(root):
         match node:
+            case nodes.TypeName(_, written, ("double",)) if "precision" in written.lower():
+                pass
             case nodes.TypeName(start, _, parts) if _may_be_user_type(parts):
                 yield Reference("type", parts, start, _name_end(text, start, parts))
             case nodes.ColumnRef(start, parts) if len(parts) > 2:
@@ -113,7 +118,7 @@ def _tree_references(text: str, root: nodes.Node) -> Iterator[Reference]:
 
 
 def _may_be_user_type(parts: tuple[str, ...]) -> bool:
-    return len(parts) > 1 or not (is_built_in(parts[0]) or parts[0] in _CONSTANT_KINDS)
+    return len(parts) > 1 or not (is_built_in(parts[0]) or parts[0] in _SYSTEM_TYPES)
 
 
 def _name_end(text: str, start: int, parts: tuple[str, ...]) -> int:
@@ -183,11 +188,11 @@ def shown_text(text: str, names: Names) -> str:
     stored_names = Names(known, STORED_PATH)
 
     def shown(reference: Reference) -> str | None:
-        if reference.kind == "qualifier" or (reference.kind == "type" and reference.parts[:-1] == ("pg_catalog",)):
+        if reference.kind in ("qualifier", "routine") or (
+            reference.kind == "type" and reference.parts[:-1] == ("pg_catalog",)
+        ):
             return None
         stored = reference.stored(stored_names)
-        if reference.kind == "routine":
-            return names.shown_routine(stored) if stored in known.routines else None
         exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)
         return names.shown(stored) if exists else None
 
@@ -220,23 +225,31 @@ def with_renamed_string(text: str, name: str, new_name: str) -> str:
     return replaced(text, {(one.start, one.end): one.pointing_at(new_name) for one in found})
 
 
-@overridable
 def with_renamed_type(text: str, name: str, new_name: str) -> str:
     """A stored text in which the references to a type follow its new stored name."""
     found = (one for one in code_references(text) if one.kind == "type" and _spelled_name(one) == name)
-    return replaced(text, {(one.start, one.end): one.pointing_at(new_name) for one in found})
+    edits = {(one.start, one.end): one.pointing_at(new_name) for one in found}
+    for offset, tree in trees(text) if edits else ():
+        for target in find_all(tree, nodes.Target):
+            if _has_name_of_type(target, name):
+                edits[offset + target.end, offset + target.end] = f" AS {quote_name(bare_name(name))}"
+    return replaced(text, edits)
 
 
-@overridable
-def movable_references(text: str) -> list[Reference]:
-    """The references that follow a relation or a type to another schema."""
-    return [one for one in references_in(text) if one.kind != "routine"]
+def _has_name_of_type(target: nodes.Target, name: str) -> bool:
+    """Whether a result column takes its name from a cast to a type."""
+    value = target.value
+    if target.label is not None or not isinstance(value, nodes.Cast) or value.type.parts[-1] != name:
+        return False
+    while isinstance(value, nodes.Cast):
+        value = value.operand
+    return isinstance(value, (nodes.String, nodes.Number, nodes.Null, nodes.Operator, nodes.Prefix))
 
 
 def with_moved_names(text: str, names: Names, relations: Mapping[str, str], types: Mapping[str, str]) -> str:
     """A stored expression or query after objects have got other stored names. `names` are those of its database."""
     edits = {}
-    for one in movable_references(text):
+    for one in (found for found in references_in(text) if found.kind != "routine"):
         stored = names.relation(one.parts[-2:]) if one.kind == "qualifier" else one.stored(names)
         if new := (types if one.kind == "type" and stored in names.dictionary.types else relations).get(stored):
             qualifier = ".".join(map(quote_name, split_name(new)[1:]))

@@ -173,7 +173,8 @@ class Names:
     def constraint(self, parts: Sequence[str]) -> str:
         """Like `relation`, for a constraint."""
         tables_with = self.dictionary.tables_with_constraint
-        return self._resolve(parts, lambda name: bool(tables_with(name)))
+        triggers = {one.constraint_name for listed in self.dictionary.triggers.values() for one in listed}
+        return self._resolve(parts, lambda name: name in triggers or bool(tables_with(name)))
 
     def new(self, parts: Sequence[str]) -> str:
         """The stored name for an object that is being created."""

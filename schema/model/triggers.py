@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Final, Literal
 
 from exdbsql.schema.base.manifests import manifests
+from exdbsql.schema.base.stored_names import sibling_name
 
 Timing = Literal["BEFORE", "AFTER", "INSTEAD OF"]
 Event = Literal["INSERT", "UPDATE", "DELETE", "TRUNCATE"]
@@ -44,3 +45,8 @@ class Trigger:
     is_initially_deferred: bool = False
     firing: Firing = "origin"
     comment: str | None = None
+
+    @property
+    def constraint_name(self) -> str | None:
+        """The stored name by which SET CONSTRAINTS knows a constraint trigger."""
+        return sibling_name(self.relation, self.name) if self.is_constraint else None

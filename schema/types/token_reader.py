@@ -158,7 +158,7 @@ class TokenReader:
         made = self.types.get(SEPARATOR.join(parts))
         if parts[:-1] == (PUBLIC_SCHEMA,) and (plain := self.types.get(parts[-1])) and plain.name == parts[-1]:
             made = plain
-        if made is None or (len(parts) == 1 and is_built_in(parts[0])):
+        if made is None or (len(parts) == 1 and is_built_in(parts[0])) or self.next_is("double", "precision"):
             return None
         self._next += len(tokens)
         self.note_name(made.name, parts, tokens[0].start, tokens[-1].end)

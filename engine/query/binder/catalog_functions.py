@@ -69,8 +69,8 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
 
 def _with_schema(context: StatementContext, value: Expr, name: str) -> Expr:
     """A constant of a stored text that names a relation. The session's search path must not change its meaning."""
-    session, parts = context.session_names, split_identifiers(name)
-    if session is None or session.path.database or len(parts) > 1 or not context.names.path.is_stored:
+    session, parts = context.catalog_names, split_identifiers(name)
+    if session.path.database or len(parts) > 1 or not context.names.path.is_stored:
         return value
     return Const(TEXT, False, session.qualified(parts[0])) if session.is_relation(parts[0]) else value
 
@@ -130,9 +130,10 @@ def _called(node: syntax.Node | None) -> str:
 
 def _consumer(context: StatementContext, node: syntax.Node) -> syntax.Node | None:
     """The node that has `node` as an operand or as an item of its select list."""
-    tree = context.tree
-    parents = _once(context, "parents", lambda: tree and {c: parent for parent in walk(tree) for c in children(parent)})
-    parent: syntax.Node | None = parents and parents.get(node)
+    tree, parents = context.fragment or context.tree, _once(context, "parents", dict)
+    if tree is not None and tree not in parents:
+        parents.update({tree: None} | {child: parent for parent in walk(tree) for child in children(parent)})
+    parent: syntax.Node | None = parents.get(node)
     return _consumer(context, parent) if isinstance(parent, syntax.Target) else parent
 
 

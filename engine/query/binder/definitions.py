@@ -45,15 +45,31 @@ IMMUTABLE_PLACES: Final = {
 
 
 def stored_expression(
-    text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, *, nullable: bool = True
+    text: str,
+    dictionary: Dictionary,
+    table: Table | None,
+    rel: int,
+    place: str,
+    *,
+    nullable: bool = True,
+    owner: str = "",
 ) -> tuple[StatementContext, syntax.Expression, Expr]:
     """Like `new_expression`, for a stored definition, which an earlier version may have accepted."""
-    context, node, value = bind_stored(new_expression, text, dictionary, table, rel, place, nullable=nullable)
+    context, node, value = bind_stored(
+        new_expression, text, dictionary, table, rel, place, nullable=nullable, owner=owner
+    )
     return context, node, rewrite(value, preset_option) if place in IMMUTABLE_PLACES else value
 
 
 def new_expression(
-    text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, *, nullable: bool = True
+    text: str,
+    dictionary: Dictionary,
+    table: Table | None,
+    rel: int,
+    place: str,
+    *,
+    nullable: bool = True,
+    owner: str = "",
 ) -> tuple[StatementContext, syntax.Expression, Expr]:
     """An expression of the dictionary, bound over a row of `table` as relation `rel`; its literals are constants.
 
@@ -64,9 +80,11 @@ def new_expression(
         rel: the relation number of the row.
         place: what the expression is, for messages.
         nullable: take any column for nullable: the row has not passed its checks yet.
+        owner: without `table`, the stored name of the table that has the expression.
     """
     parsed = _parsed(text, active_overrides()) if len(text) < _CACHED_LENGTH else parse_statement(f"SELECT {text}")
     context = StatementContext.of(parsed, dictionary, ())
+    context.owner = owner if table is None else table.name
     node = selected(parsed)
     scope = Scope(context)
     if table is not None:
@@ -110,7 +128,7 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
         return number if column.type == BIGINT else convert(number, column.type)
     if column.default is None:
         return null(column.type)
-    context, node, value = stored_expression(column.default, dictionary, None, ROW_REL, "DEFAULT")
+    context, node, value = stored_expression(column.default, dictionary, None, ROW_REL, "DEFAULT", owner=table.name)
     return in_utc(operators.assigned, context, node, value, column.type, column.name)
 
 

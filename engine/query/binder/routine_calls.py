@@ -138,7 +138,8 @@ def _default(binder: ExpressionBinder, text: str) -> Expr:
     context.text, context.slot_of_offset, context.variables, context.name_log = text, {}, None, None
     context.use_stored_names()
     try:
-        return type(binder)(context, Scope(context), binder.queries, "DEFAULT expressions").bind(parse_expression(text))
+        context.fragment = parse_expression(text)
+        return type(binder)(context, Scope(context), binder.queries, "DEFAULT expressions").bind(context.fragment)
     except DatabaseError as error:
         error.position = error.statement = None
         raise

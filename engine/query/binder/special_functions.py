@@ -44,7 +44,7 @@ def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         raise binder.context.error(node, "function pg_typeof takes one argument", sqlstate.UNDEFINED_FUNCTION)
     arg = binder.bind(node.args[0])
     if arg.type is not None and is_user_defined(own := arg.type.element or arg.type):
-        name = binder.context.names.shown(relation_of(own.name)) + ("" if own is arg.type else "[]")
+        name = binder.context.catalog_names.shown(relation_of(own.name)) + ("" if own is arg.type else "[]")
     elif arg.type is not None and (folder := folder_of(arg.type)) is not None:
         name = binder.context.names.qualifier(folder, own.name) + arg.type.name
     else:

@@ -33,7 +33,7 @@ def catalog_source(context: StatementContext) -> CatalogSource:
     from exdbsql.engine.query.binder.catalog_source import BoundSource  # It imports the whole binder.
 
     note_names(ALL_NAMES)
-    source: CatalogSource = context.made.get("catalog") or BoundSource(context.session_names or context.names)
+    source: CatalogSource = context.made.get("catalog") or BoundSource(context.catalog_names)
     context.made["catalog"] = source
     return source
 

@@ -23,7 +23,7 @@ from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import mentioned_names
-from exdbsql.schema.model.references import replaced
+from exdbsql.schema.model.references import replaced, with_renamed_type
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_query
 from exdbsql.schema.syntax.tree import find_all, walk
@@ -133,6 +133,8 @@ def adapted_query(query: str, before: Dictionary, after: Dictionary, change: Rel
     origins = [positions.get(name) for name in new]
     bound = _bound(resolved_query(query, before), before)
     text = canonical_text(replaced(bound.text, _Adapter(bound, change, old, new, origins).edits()))
+    if change.name != change.new_name:
+        text = with_renamed_type(text, change.name, change.new_name)
     checked = _bound(text, after)
     if checked.outputs != bound.outputs or [origins[i] for i in checked.used(change.new_name)] != bound.used(
         change.name

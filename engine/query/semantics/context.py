@@ -18,6 +18,7 @@ from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -114,6 +115,10 @@ class StatementContext:
     defined_rows: dict[syntax.Node, SqlType] = field(default_factory=dict)
     procedure: RoutineCall | None = None
     inlining: tuple[Routine, ...] = ()
+    fragment: syntax.Expression | None = None
+    """The inlined body or the default of a routine that is being bound. It is not part of `tree`."""
+    owner: str = ""
+    """The stored name of the table whose expression is being bound."""
     names: Names = field(init=False)
 
     def __post_init__(self) -> None:
@@ -144,6 +149,14 @@ class StatementContext:
     def is_isolated(self) -> bool:
         """Whether the statement belongs to a routine that runs without a session."""
         return self.variables is not None and (self.session_names or self.names).path.is_stored
+
+    @property
+    def catalog_names(self) -> Names:
+        """The names with which the catalog functions read and print the names of objects."""
+        if not self.owner:
+            return self.session_names or self.names
+        database, schema, _ = split_name(self.owner)
+        return Names(self.dictionary, STORED_PATH._replace(database=database, schemas=(schema, PUBLIC_SCHEMA)))
 
     def use_stored_names(self) -> None:
         """Resolve names as in a stored definition from now on."""

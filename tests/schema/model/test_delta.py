@@ -221,7 +221,7 @@ def test_further_relations_must_be_unchanged():
 def test_applying_reads_no_sql(monkeypatch):
     delta = outcome("CREATE VIEW counting AS SELECT nextval('counter') AS n FROM lone")[1]
     restored = dictionary_from_wire(dictionary_to_wire(base()))
-    for reader in ("tokenize", "read_relations", "expression_terms"):
+    for reader in ("code_references", "read_relations", "expression_terms"):
         monkeypatch.setattr(dependencies, reader, None)
     assert [view.name for view in apply_delta(restored, delta).dictionary.views_reading("lone")] == ["counting"]
 
