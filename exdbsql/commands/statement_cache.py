@@ -21,6 +21,7 @@ from exdbsql.commands.executemany import run_inserts
 from exdbsql.commands.procedures import plan_do, with_procedure
 from exdbsql.commands.roles import AccessText
 from exdbsql.commands.select_into import read_select_into
+from exdbsql.commands.slice_bounds import with_explicit_bounds
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -386,6 +387,7 @@ class StatementCache:
         if planned is not None and planned.dictionary is self._catalog.dictionary:
             return planned
         check_text(sql)
+        sql = with_explicit_bounds(sql, parameters)
         known = self.of_known_shape(sql) if keep else None
         if known is not None:
             return known

@@ -10,7 +10,7 @@ from exdbsql.schema.syntax import calls, nodes, operators, queries, type_names
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import NUMBER, PARAMETER, STRING, Reader, syntax_error
 
-_NUMBER_AND_MORE: Final = re.compile(r"(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?(\w*)")
+_NUMBER_AND_MORE: Final = re.compile(r"(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?(\w*)")
 VALUE_KEYWORDS: Final = frozenset(
     ["current_date", "current_time", "current_timestamp", "localtime", "localtimestamp", "current_catalog"]
     + ["current_schema", "current_user", "current_role", "session_user", "user"]
@@ -194,9 +194,9 @@ def read_array(reader: Reader, start: int) -> nodes.Array:
 
 
 def read_index(reader: Reader) -> nodes.Index:
-    """Read a subscript or a slice. ``[:name]`` is a placeholder, but ``[1:name]`` is a slice."""
+    """Read a subscript or a slice. ``[:name]`` is a slice, so a placeholder there needs parentheses."""
     start = reader.take().start
-    is_name = reader.only_numbered and reader.key == PARAMETER and reader.tokens[reader.at].value[0] == ":"
+    is_name = reader.key == PARAMETER and reader.tokens[reader.at].value[0] == ":"
     lower = None if reader.key == ":" or is_name else operators.read_expression(reader)
     token = reader.tokens[reader.at]
     if reader.key == PARAMETER and token.value[0] == ":":

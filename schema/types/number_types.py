@@ -100,6 +100,8 @@ def _parse_integer(name: str, text: str) -> int:
     found = _INTEGER_TEXT.fullmatch(text)
     if found is None:
         raise unreadable(name, text)
+    if not text.isascii():
+        _check_script(name, text)
     if len(text) > 400:  # far beyond any type; also keeps Python's limit on digits out of the way
         raise out_of_range(name, text)
     sign, plain, prefixed = found.groups()
@@ -180,7 +182,12 @@ def _coerce_numeric(value: Any) -> Decimal | None:
 
 @overridable
 def read_numeric(text: str) -> Decimal:
-    """The value of a well-formed decimal literal. Raises DataError 22003 beyond the limits of numeric."""
+    """The value of a well-formed decimal literal. Raises DataError 22003 beyond the limits of numeric.
+
+    Python also reads the digits and spaces of other scripts. They raise DataError 22P02.
+    """
+    if not text.isascii():
+        raise unreadable("numeric", text)
     value = parse_json_number(text)
     if value.adjusted() - len(text) < NUMERIC_MIN_EXPONENT:
         mantissa, _, exponent = text.lower().partition("e")
@@ -189,8 +196,18 @@ def read_numeric(text: str) -> Decimal:
     return without_exponent(value)
 
 
+def _check_script(name: str, text: str) -> None:
+    """Raise the error of a type unless `read_numeric` accepts the characters of a well-formed number."""
+    try:
+        read_numeric(text.replace("_", ""))
+    except (DataError, InvalidOperation):
+        raise unreadable(name, text) from None
+
+
 def _parse_numeric(text: str) -> Decimal:
     if _DECIMAL_TEXT.fullmatch(text):
+        if not text.isascii():
+            _check_script("numeric", text)
         return read_numeric(text.strip().replace("_", ""))
     found_special = _SPECIAL_TEXT.fullmatch(text)
     if found_special:
@@ -244,6 +261,8 @@ def float_conversions(name: str) -> Conversions:
             if found is None:
                 raise unreadable(name, text)
             return NAN if found[1] else float(f"{found[2]}inf")
+        if not text.isascii():
+            _check_script(name, text)
         number = to_double(text.strip().replace("_", ""))
         mantissa = re.split("[eE]", text)[0]
         if math.isinf(number) or (number == 0 and re.search("[1-9]", mantissa)):

@@ -39,7 +39,7 @@ _FIELD = re.compile(
 _TIME = re.compile(r"(\d+):(\d+)(?::(\d+))?(\.\d*)?")
 _NUMBER = re.compile(r"([+-]?\d*)(\.\d*)?")
 _YEAR_MONTH = re.compile(r"([+-]?)(\d+)-(\d+)")
-_ISO_NUMBER = re.compile(r"-?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?")
+_ISO_NUMBER = re.compile(r"-?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?", re.ASCII)
 
 
 class _Unreadable(Exception):

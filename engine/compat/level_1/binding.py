@@ -240,8 +240,8 @@ def _array_of_common_type(_: AnyFunction, binder: ExpressionBinder, node: syntax
 
 @LEVEL_1.replaces(catalog_functions.alias_cast)
 def _alias_cast(current: AnyFunction, binder: ExpressionBinder, node: syntax.Cast) -> Any:
-    """Level 1 takes regproc and regprocedure for text."""
-    is_text = catalog_functions.system_type_name(node.type).partition("[")[0] in ("regproc", "regprocedure")
+    """Level 1 takes "char", regproc and regprocedure for text."""
+    is_text = catalog_functions.system_type_name(node.type).partition("[")[0] in ('"char"', "regproc", "regprocedure")
     return None if is_text else current(binder, node)
 
 

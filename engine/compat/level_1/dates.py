@@ -59,7 +59,7 @@ def _interval_to_char(_: AnyFunction, value: Interval, template: str) -> str:
 def _read_moment(current: AnyFunction, text: str, template: str) -> Any:
     if any(piece[:2] == ("field", "Y,YYY") for piece in templates.template_pieces(template)):
         LEVEL_1.refuse("reading the field Y,YYY")
-    return current(text, template)
+    return current(text, template, 0, datetime_reading.DIGIT_FIELDS | {"TZH"})
 
 
 @LEVEL_1.replaces(missing_years.without_year)

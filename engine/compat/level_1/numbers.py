@@ -10,6 +10,7 @@ from exdbsql.engine.query.library import number_patterns, number_reading, number
 from exdbsql.engine.query.runtime import arithmetic
 from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.values.numbers import without_exponent
 
 
@@ -86,3 +87,9 @@ def _significant_digits(current: AnyFunction, value: float, after: int, digits: 
 @LEVEL_1.replaces(number_reading.to_number)
 def _to_number(_: AnyFunction, text: str, template: str) -> Decimal:
     return templates.to_number(text, template)
+
+
+@LEVEL_1.replaces(read_numeric)
+def _read_numeric(current: AnyFunction, text: str) -> Any:
+    """The digits and spaces of all scripts are accepted."""
+    return current(text if text.isascii() else str(Decimal(text)))

@@ -25,8 +25,8 @@ class _PatternReader(PatternReader):
         return super()._part()
 
     def _escape(self, *, in_bracket: bool) -> str:
-        if self._pattern.startswith("\\x", self._at):
-            return self._taken(2, "\\x")
+        if self._pattern.startswith(("\\x", "\\d", "\\D"), self._at):
+            return self._taken(2, self._pattern[self._at : self._at + 2])
         return super()._escape(in_bracket=in_bracket)
 
     def _element(self, character: str) -> str:

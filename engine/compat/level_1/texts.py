@@ -5,8 +5,10 @@ from typing import Any
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.engine.query.library import byte_values, text_values
+from exdbsql.engine.query.library.single_bytes import char_to_integer
 from exdbsql.engine.query.runtime.text import character
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.sql_types import INTEGER
 
 
 @LEVEL_1.replaces(byte_values.encode)
@@ -50,3 +52,8 @@ def _unistr(current: AnyFunction, text: str) -> str:
 @LEVEL_1.replaces(text_values.format_width)
 def _format_width(_: AnyFunction, value: Any) -> int:
     return int(value)
+
+
+@LEVEL_1.replaces(char_to_integer)
+def _char_to_integer(_: AnyFunction, text: str) -> Any:
+    return INTEGER.parse(text)

@@ -23,6 +23,7 @@ from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.information_functions import IDENTIFIER_TYPES, SIGNATURES, Overloads
 from exdbsql.engine.query.functions.signatures import Function, resolve
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
+from exdbsql.engine.query.library.single_bytes import integer_to_char, text_to_char
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
@@ -32,7 +33,8 @@ from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.model.search_path import ALL_NAMES, note_names, split_identifiers
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import children, walk
-from exdbsql.schema.types.sql_types import OID, REGPROC, TEXT, SqlType, array_of
+from exdbsql.schema.types.catalog_types import CHAR
+from exdbsql.schema.types.sql_types import INTEGER, OID, REGPROC, TEXT, SqlType, array_of
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -40,7 +42,7 @@ if TYPE_CHECKING:
 
 @overridable
 def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
-    """Bind a cast to an object identifier type or to an array of one. Return None for any other cast."""
+    """Bind a cast to ``"char"``, an object identifier type or an array of one. Return None for other casts."""
     target = system_type_name(node.type)
     kind, brackets, _ = target.partition("[")
     if kind == "jsonpath" and not brackets:  # Paths are text, and the functions that take them parse them.
@@ -49,6 +51,8 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
         return binder.bind(node.operand)
     if kind == "oid" and _called(node.operand) == "pg_typeof":
         return _converted(binder.context, binder.bind(node.operand), "regtype", "oid")
+    if kind == '"char"':
+        return _to_char(binder, node, is_array=bool(brackets))
     if kind not in IDENTIFIER_TYPES:
         return None
     arg = binder.bind(node.operand)
@@ -65,6 +69,23 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
         arg = _with_schema(binder.context, arg, node.operand.value)
     oid = _converted(binder.context, arg, kind, "oid") if given.is_text else arg
     return _converted(binder.context, oid, kind, "name") if _is_printed(binder.context, node, given.is_integer) else oid
+
+
+def _to_char(binder: ExpressionBinder, node: syntax.Cast, *, is_array: bool) -> Expr | None:
+    """A cast to ``"char"`` or to its array, which keeps one byte of each value."""
+    if isinstance(node.operand, syntax.Array) and not node.operand.elements:
+        return None
+    arg, target = binder.bind(node.operand), array_of(TEXT) if is_array else CHAR
+    if arg.type is None:
+        arg = operators.resolved(binder.context, node, arg, target)
+    given = arg.known_type.element or arg.known_type
+    if not (given.is_text or given == INTEGER):
+        raise binder.context.error(node, f'cannot cast type {arg.type} to "char"', sqlstate.CANNOT_COERCE)
+    if given.is_text or arg.known_type.is_array != is_array:
+        arg = operators.cast(binder.context, node, arg, target)
+    function = integer_to_char if given == INTEGER else text_to_char
+    names = ("elementwise", elementwise), (function.__name__, function)
+    return Call(target, arg.nullable, "cast", f"elementwise({function.__name__}, {{0}})", (arg,), names=names)
 
 
 def _with_schema(context: StatementContext, value: Expr, name: str) -> Expr:

@@ -119,10 +119,13 @@ def collate(binder: ExpressionBinder, node: syntax.Collate) -> Expr:
 
 
 def _substring(binder: ExpressionBinder, node: syntax.Call) -> Expr:
-    """String constants after the first argument select the forms that take a pattern."""
-    constants = [part for part in node.args[1:] if not isinstance(part, syntax.Null)]
-    has_pattern = bool(constants) and all(isinstance(part, syntax.String) for part in constants)
-    args = [binder.typed(part) if i and has_pattern else binder.bind(part) for i, part in enumerate(node.args)]
+    """After a text, arguments that all lack a type select the forms that take a pattern."""
+    args = [binder.bind(part) for part in node.args]
+    is_untyped = all(arg.type is None for arg in args[1:]) and not all(
+        isinstance(part, syntax.Null) for part in node.args[1:]
+    )
+    if is_untyped and (args[0].type is None or args[0].type.name not in ("bytea", "bit", "bit varying")):
+        args[1:] = [operators.resolved(binder.context, node, arg, TEXT) for arg in args[1:]]
     return binder.call(node, "substring", args)
 
 

@@ -38,6 +38,8 @@ _NUMBERS: Final = {
     "TZM": ("zone minute", 2),
 }
 """For each numeric field, the part that it sets and its width."""
+DIGIT_FIELDS: Final = frozenset({*_NUMBERS, "Y,YYY"} - {"TZH"})
+"""The fields that begin with a digit. A number directly before one has a fixed width."""
 _WORDS: Final[dict[str, tuple[str, Sequence[str]]]] = {
     "MONTH": ("month", MONTHS),
     "MON": ("month", [name[:3] for name in MONTHS]),
@@ -62,23 +64,25 @@ class MissingYear(DataError):
     """The text has no year. PostgreSQL then takes 1 BC, which is out of range."""
 
 
-def to_date(text: str, template: str, default_year: int = 0) -> date:
+def to_date(text: str, template: str, default_year: int = 0, digit_fields: frozenset[str] = DIGIT_FIELDS) -> date:
     """``to_date``."""
-    return _read(text, template, default_year, in_utc=False).date()
+    return _read(text, template, default_year, digit_fields, in_utc=False).date()
 
 
-def to_timestamp(text: str, template: str, default_year: int = 0) -> datetime:
+def to_timestamp(
+    text: str, template: str, default_year: int = 0, digit_fields: frozenset[str] = DIGIT_FIELDS
+) -> datetime:
     """``to_timestamp(text, template)``."""
-    moment = _read(text, template, default_year, in_utc=True)
+    moment = _read(text, template, default_year, digit_fields, in_utc=True)
     for kind, piece, _, _ in template_pieces(template):
         if kind == "field" and piece.startswith("FF"):
             moment = SqlType(TIMESTAMPTZ.name, precision=int(piece[2])).coerce(moment)
     return moment
 
 
-def _read(text: str, template: str, default_year: int, *, in_utc: bool) -> datetime:
+def _read(text: str, template: str, default_year: int, digit_fields: frozenset[str], *, in_utc: bool) -> datetime:
     reader = _Reader(text)
-    reader.read(template)
+    reader.read(template, digit_fields)
     if not reader.has_year and default_year:
         reader.parts["year"] = default_year
     try:
@@ -138,7 +142,7 @@ class _Reader:
     def has_year(self) -> bool:
         return any(map(self.parts.get, ("year", "century", "julian day")))
 
-    def read(self, template: str) -> None:
+    def read(self, template: str, digit_fields: frozenset[str] = DIGIT_FIELDS) -> None:
         pieces, text = template_pieces(template), self.text
         self.is_exact |= any(piece[:2] == ("field", "FX") for piece in pieces[:1])
         spare = self._skip_spaces()  # characters skipped, less the separators of the template
@@ -164,7 +168,7 @@ class _Reader:
                 self._year_with_comma()
                 self.at += len(suffix)
             elif field in _NUMBERS:
-                before_digits = any(p[1] in _NUMBERS or p[1][:1].isdigit() for p in pieces[i + 1 : i + 2])
+                before_digits = any(p[1] in digit_fields or "0" <= p[1][:1] <= "9" for p in pieces[i + 1 : i + 2])
                 self._number(field, fixed_width=before_digits and not (fill or suffix))
                 self.at += len(suffix)
             else:
@@ -284,5 +288,5 @@ class _Reader:
     def offset(self) -> timedelta:
         hours, minutes = self.parts.get("zone hour", 0), self.parts.get("zone minute", 0)
         if not (0 <= hours <= 15 and 0 <= minutes <= 59):
-            raise ValueError
+            raise DataError(f'time zone displacement out of range: "{shortened(self.text)}"', sqlstate="22009")
         return timedelta(hours=hours, minutes=minutes) * (-1 if self.is_west else 1)

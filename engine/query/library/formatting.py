@@ -50,6 +50,8 @@ _NUMBER_FIELDS: Final[dict[str, tuple[Callable[[datetime.datetime], int], int]]]
     "Q": (lambda m: (m.month + 2) // 3, 1),
 }
 """The value and the width of each numeric field of a timestamp."""
+_FRACTIONS: Final = ("MS", "US")
+"""The numeric fields that keep their leading zeros after FM."""
 
 
 def moment_to_char(value: Any, template: str) -> str | None:
@@ -62,7 +64,7 @@ def moment_to_char(value: Any, template: str) -> str | None:
         if kind == "text":
             out.append(text)
         elif text != "FX":
-            shown = date_field(text, moment, fill)
+            shown = date_field(text, moment, fill and text not in _FRACTIONS)
             has_suffix = suffix and shown[:1].isdigit()
             out.append(shown + ordinal(shown, suffix) if has_suffix else shown)
     return "".join(out)
@@ -126,7 +128,7 @@ def interval_to_char(value: Interval, template: str) -> str | None:
             continue
         if text in numbers:
             number, width = numbers[text]
-            shown = str(number).zfill(0 if fill else width)
+            shown = str(number).zfill(0 if fill and text not in _FRACTIONS else width)
             out.append(shown + ordinal(shown, suffix) if suffix else shown)
         else:
             out.append(_interval_word(text, value, fill))

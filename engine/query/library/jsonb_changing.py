@@ -175,7 +175,7 @@ def _changed(node: Any, path: list[str], depth: int, change: _Deletion | _Settin
         return {**node, key: _changed(node[key], path, depth + 1, change)} if key in node else node
     if isinstance(node, list):
         try:
-            index = int(key)
+            index = int(key.encode("ascii"))
         except ValueError:
             raise DataError(
                 f'path element at position {depth + 1} is not an integer: "{key}"',

@@ -304,7 +304,7 @@ def _descend(item: Any, level: int, low: int, high: int) -> Iterator[Any]:
 def _double(item: Any) -> Any:
     if isinstance(item, str):
         try:
-            number = float(item)
+            number = float(item.encode("ascii"))
         except ValueError:
             number = math.nan
         if not math.isfinite(number):

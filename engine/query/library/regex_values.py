@@ -30,7 +30,7 @@ def _options(flags: str) -> int:
     return with_options(re.DOTALL, flags.replace("g", ""), _INVALID)
 
 
-_REPLACED: Final = re.compile(r"\\(\d|&|\\)")
+_REPLACED: Final = re.compile(r"\\([0-9]|&|\\)")
 
 
 def regexp_replace(text: str, pattern: str, new: str, flags: str = "") -> str:

@@ -20,7 +20,7 @@ from exdbsql.schema.values.array import Array
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 _MAX_DIGITS: Final = 10
 _MAX_COMBINING: Final = 2048
-_SPECIFIER: Final = re.compile(r"%(?:(\d+)\$)?(-)?(?:(\d+)|\*(?:(\d+)\$)?)?(.?)", re.DOTALL)
+_SPECIFIER: Final = re.compile(r"%(?:(\d+)\$)?(-)?(?:(\d+)|\*(?:(\d+)\$)?)?(.?)", re.DOTALL | re.ASCII)
 
 
 def format_text(template: str | None, *values: Any) -> str | None:

@@ -41,6 +41,8 @@ _LAST_CLASSIFIED: Final = 0x323AF
 _HEXADECIMAL: Final = re.compile(r"\\x([0-9a-fA-F]+)")
 _PLACES: Final = {"y": r"\b", "Y": r"\B", "m": r"\b(?=\w)", "M": r"\b(?<=\w)", "A": r"\A", "Z": r"\Z"}
 _ESCAPES: Final = {"b": r"\x08", "B": r"\\", "e": r"\x1b"}
+_DIGITS: Final = {"d": "0-9", "D": r"\x00-/:-\U0010ffff"}
+"""The ranges of the digit classes. Those of `re` include other scripts."""
 _BOUNDS: Final = {"[[:<:]]": _PLACES["m"], "[[:>:]]": _PLACES["M"]}
 _BOUND: Final = re.compile(r"\{[0-9]+(,[0-9]*)?\}\??|[*+?]\??")
 _CLASS: Final = re.compile(r"\[:(\w*):\]")
@@ -156,6 +158,8 @@ class PatternReader:
             raise DataError("invalid regular expression: invalid escape \\ sequence", sqlstate="2201B")
         if code := _HEXADECIMAL.match(self._pattern, self._at):
             return self._taken(len(code[0]), f"\\U{int(code[1][:9], 16):08x}")
+        if letter in _DIGITS:
+            return self._taken(2, _DIGITS[letter] if in_bracket else f"[{'^' * (letter == 'D')}0-9]")
         if letter == "c" and self._at + 2 < len(self._pattern):
             return self._taken(3, f"\\x{ord(self._pattern[self._at + 2]) & 31:02x}")
         return self._taken(2, _PLACES.get(letter) or _ESCAPES.get(letter) or f"\\{letter}")
