@@ -17,6 +17,7 @@ def reader_of(transaction: Transaction, tables: Collection[str]) -> Transaction:
     reader = type(transaction)(transaction._database, True, transaction.isolation)
     reader.snapshot, reader.position = transaction.snapshot, transaction.position
     reader.given_values, reader.began_at = transaction.given_values, transaction.began_at
+    reader.start_times = transaction.start_times
     if isinstance(transaction, SerializableTransaction) and isinstance(reader, SerializableTransaction):
         reader.reads = transaction.reads  # the commit validates whatever has been read by then
     for store, overlay in transaction.by_table.items():

@@ -14,7 +14,7 @@ One thread at a time may use a transaction; any number of transactions may run o
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
@@ -72,6 +72,14 @@ Suspension = tuple[Any, ...]
 """The enclosing suspension, followed by the state of a statement that has called a routine."""
 
 
+class StartTimes(Protocol):
+    """When the current statement and the current transaction of a session began."""
+
+    def statement(self) -> datetime: ...
+
+    def transaction(self) -> datetime: ...
+
+
 class Transaction(Reads):
     """A transaction, created by ``Database.begin``.
 
@@ -89,6 +97,7 @@ class Transaction(Reads):
         given_values: the session's sequence values and settings.
         arbiters: the tables and unique constraints that ON CONFLICT consulted. No names means all constraints.
         began_at: the value of now(); None until first use.
+        start_times: those of the session, if there is one.
         is_plain: whether statements may use their short forms. DDL, temporary tables and SERIALIZABLE exclude them.
         takes_locks: whether its session uses waiting locks.
         needs: with waiting locks, collects the locks of the running statement.
@@ -115,6 +124,7 @@ class Transaction(Reads):
 
     # Most transactions never change these attributes, so creating one does not assign them.
     began_at: datetime | None = None
+    start_times: StartTimes | None = None
     shared: ReadSet | None = None
     builds: Builds | None = None
     former: "Transaction | None" = None
@@ -540,8 +550,12 @@ class Transaction(Reads):
     def now(self) -> datetime:
         """now(): the same throughout the transaction."""
         if self.began_at is None:
-            self.began_at = datetime.now(UTC)
+            self.began_at = datetime.now(UTC) if self.start_times is None else self.start_times.transaction()
         return self.began_at
+
+    def statement_timestamp(self) -> datetime:
+        """statement_timestamp(): the same throughout a client's statement."""
+        return datetime.now(UTC) if self.start_times is None else self.start_times.statement()
 
     @property
     def database_name(self) -> str:

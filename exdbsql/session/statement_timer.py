@@ -15,6 +15,7 @@ from exdbsql.monitoring.statements import CREDIT, FAST_S, NO_USAGE, TIMED_FIRST,
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import SlowStatement
 from exdbsql.schema.errors import ConflictError
+from exdbsql.session.start_times import SessionStartTimes
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
@@ -47,6 +48,7 @@ class StatementTimer:
         self.untimed_above = 0
         self._session = session
         self._block = session.block
+        self._block.start_times = SessionStartTimes(self._block, self)
         self._statistics = statistics
         self._is_served = False
         self._log_s, self._slow_s = inf, SLOW_S

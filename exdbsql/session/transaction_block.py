@@ -7,6 +7,8 @@ is *failed* until ROLLBACK or ROLLBACK TO SAVEPOINT.
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
+from time import perf_counter
 
 from exdbsql.commands.control import Modes
 from exdbsql.commands.declared_cursors import OpenCursor
@@ -16,7 +18,7 @@ from exdbsql.engine.ddl.discarded import report_discarded
 from exdbsql.engine.query.codegen.write_fast_path import LOGS
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.session_sequences import SessionValues
-from exdbsql.engine.txn.transaction import Savepoint, Transaction
+from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction
 from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import SERIALIZABLE
@@ -78,7 +80,17 @@ class TransactionBlock:
             "is_replaying",
             "procedure_commits",
         ),
-        *("failed", "given_values", "is_explicit", "locks", "modes", "started", "temporary", "transaction"),
+        *(
+            "failed",
+            "given_values",
+            "is_explicit",
+            "locks",
+            "modes",
+            "start_times",
+            "started",
+            "temporary",
+            "transaction",
+        ),
     )
 
     def __init__(self, engine: Engine, settings: Settings, locks: SessionLocks, *, in_cluster: bool) -> None:
@@ -98,6 +110,7 @@ class TransactionBlock:
         self.started = 0.0
         self.modes = TransactionModes(settings, in_cluster=in_cluster)
         self.given_values = SessionValues()
+        self.start_times: StartTimes | None = None
         self.locks = locks
         self.given_values.locker = locks
         self.temporary = TemporaryTables(engine)
@@ -154,6 +167,9 @@ class TransactionBlock:
         else:
             given = self.given_values
             transaction = Transaction(self._engine, modes.read_only, modes.isolation, given, not given.is_replica)
+        transaction.start_times = self.start_times
+        if not (self.autocommitting or self.is_explicit) and self.transaction is None:
+            self.started = perf_counter()
         if modes.steps:
             transaction.takes_locks = modes.waits
             if modes.steps & LOGS and not self.autocommitting:
@@ -170,6 +186,8 @@ class TransactionBlock:
         """The block's transaction for its next statement, begun now if it was not."""
         if self.transaction is None:
             self.transaction = self.start()
+            if self.autocommitting and self.locks.in_routine:  # A procedure has ended the transaction of its statement.
+                self.transaction.began_at = datetime.now(UTC)
         return self.transaction
 
     def replace(self, transaction: Transaction, marks: Sequence[Savepoint]) -> None:
@@ -188,6 +206,8 @@ class TransactionBlock:
         """
         if modes != UNSPECIFIED:
             self.modes.choose(modes)
+        if not self.is_open:
+            self.started = perf_counter()
         self.is_explicit = True
         self.autocommitting = False
 
@@ -195,7 +215,7 @@ class TransactionBlock:
         """BEGIN without modes. Return False, with no effect, if a block is open."""
         if self.is_explicit or self.transaction is not None or self._savepoints:
             return False
-        self.is_explicit, self.autocommitting = True, False
+        self.is_explicit, self.autocommitting, self.started = True, False, perf_counter()
         return True
 
     def take(self, undo: bool = False) -> Transaction | None:

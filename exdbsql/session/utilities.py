@@ -132,9 +132,9 @@ class Utilities:
         block = self._block
         if not block.autocommitting and block.is_open:
             return self._run_control(_PLAIN_BEGIN, sql)
-        block.is_explicit, block.autocommitting = True, False
+        block.is_explicit, block.autocommitting, block.started = True, False, perf_counter()
         if self._timer.untimed_above:
-            block.started = self._timer.started = self._timer.ended = perf_counter()
+            self._timer.started = self._timer.ended = block.started
         return _BEGUN
 
     def _run_commit(self, sql: str) -> Answer:

@@ -7,6 +7,7 @@ from typing import Any
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.engine.compat.level_1 import templates
 from exdbsql.engine.query.library import number_patterns, number_reading, number_values, numeric_functions
+from exdbsql.engine.query.library.array_values import open_bounds
 from exdbsql.engine.query.runtime import arithmetic
 from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError
@@ -93,3 +94,8 @@ def _to_number(_: AnyFunction, text: str, template: str) -> Decimal:
 def _read_numeric(current: AnyFunction, text: str) -> Any:
     """The digits and spaces of all scripts are accepted."""
     return current(text if text.isascii() else str(Decimal(text)))
+
+
+@LEVEL_1.replaces(open_bounds)
+def _open_bounds(_: AnyFunction, low: int | None, high: int | None) -> tuple[int | None, int | None]:
+    return low, high

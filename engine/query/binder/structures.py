@@ -113,8 +113,8 @@ def _slice(binder: ExpressionBinder, arg: Expr, indexes: Sequence[syntax.Index])
             if end is not None:
                 args.append(_index(binder, end, arg))
         pair = f"({', '.join(ends)})"
-        parts.append(pair if "None" in ends else f"bounds{pair}")
-    names = (("sliced", arrays.sliced), ("bounds", arrays.bounds))
+        parts.append(("bounds", "open_bounds", "")[ends.count("None")] + pair)
+    names = (("sliced", arrays.sliced), ("bounds", arrays.bounds), ("open_bounds", arrays.open_bounds))
     nullable = any(a.nullable for a in args)
     return Call(
         arg.type, nullable, "slice", f"sliced({{0}}, {', '.join(parts)})", tuple(args), strict=False, names=names

@@ -119,7 +119,7 @@ def clock_lines(module: Module) -> list[str]:
     """Lines that read the clocks which a function uses."""
     body: list[str] = []
     if "statement_start" in module.clocks:
-        body.insert(0, "statement_start = now()")
+        body.insert(0, "statement_start = now() if txn is None else txn.statement_timestamp()")
     if "transaction_start" in module.clocks:  # comes first: no statement starts before its transaction
         body.insert(0, "transaction_start = now() if txn is None else txn.now()")
     return body

@@ -75,6 +75,11 @@ def bounds(low: int | None, high: int | None) -> tuple[int | None, int | None] |
     return None if low is None or high is None else (low, high)
 
 
+def open_bounds(low: int | None, high: int | None) -> tuple[int | None, int | None] | None:
+    """The bounds of a slice that omits one. None if the other is NULL."""
+    return None if low is None and high is None else (low, high)
+
+
 def assigned_element(array: Array | None, index: int | None, value: Any) -> Array:
     """The array with one element replaced, as ``SET a[i] = value`` does it."""
     if index is None:

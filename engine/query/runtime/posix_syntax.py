@@ -43,6 +43,7 @@ _PLACES: Final = {"y": r"\b", "Y": r"\B", "m": r"\b(?=\w)", "M": r"\b(?<=\w)", "
 _ESCAPES: Final = {"b": r"\x08", "B": r"\\", "e": r"\x1b"}
 _DIGITS: Final = {"d": "0-9", "D": r"\x00-/:-\U0010ffff"}
 """The ranges of the digit classes. Those of `re` include other scripts."""
+_IN_RANGE: Final = re.compile(r"(?<=[^\[^\\]-)|..-[^\]]")
 _BOUNDS: Final = {"[[:<:]]": _PLACES["m"], "[[:>:]]": _PLACES["M"]}
 _BOUND: Final = re.compile(r"\{[0-9]+(,[0-9]*)?\}\??|[*+?]\??")
 _CLASS: Final = re.compile(r"\[:(\w*):\]")
@@ -158,7 +159,9 @@ class PatternReader:
             raise DataError("invalid regular expression: invalid escape \\ sequence", sqlstate="2201B")
         if code := _HEXADECIMAL.match(self._pattern, self._at):
             return self._taken(len(code[0]), f"\\U{int(code[1][:9], 16):08x}")
-        if letter in _DIGITS:
+        if letter in _DIGITS and not (
+            in_bracket and _IN_RANGE.match(self._pattern, self._at)
+        ):  # `re` rejects that range.
             return self._taken(2, _DIGITS[letter] if in_bracket else f"[{'^' * (letter == 'D')}0-9]")
         if letter == "c" and self._at + 2 < len(self._pattern):
             return self._taken(3, f"\\x{ord(self._pattern[self._at + 2]) & 31:02x}")
