@@ -17,7 +17,7 @@ from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import new_context
-from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.overrides import Overrides, active_overrides, overridable, overriding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
 from exdbsql.schema.values.float_digits import double_for_real
@@ -194,6 +194,17 @@ def read_numeric(text: str) -> Decimal:
         if Decimal(exponent or 0) < NUMERIC_MIN_EXPONENT + len(mantissa.partition(".")[2]):
             raise numeric_overflow()
     return without_exponent(value)
+
+
+def with_any_digits(key_of: Callable[..., Any], *arguments: Any) -> Any:
+    """Call the function of an index, in which casts accept the digits of all scripts. Stored rows may have them."""
+    try:
+        return key_of(*arguments)
+    except DataError as error:
+        if error.sqlstate != sqlstate.INVALID_TEXT_REPRESENTATION or active_overrides():
+            raise
+    with overriding(Overrides({read_numeric: lambda text: without_exponent(parse_json_number(str(Decimal(text))))})):
+        return key_of(*arguments)
 
 
 def _check_script(name: str, text: str) -> None:

@@ -4,7 +4,7 @@
 """
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
@@ -100,11 +100,19 @@ def unquoted(word: Word) -> str:
     return word.text.lower()
 
 
-def variables_of(text: str) -> list[str]:
-    """The names of the ``:name`` placeholders of `text`, in order, each once."""
+def variables_of(text: str, known: Container[str] = ()) -> list[str]:
+    """The names of the ``:name`` placeholders of `text`, in order, each once.
+
+    In brackets, a name that is not `known` is the upper bound of a slice.
+    """
     if defines_routine(text):
         return []
-    return list(dict.fromkeys(word.text[1:] for word in words(text) if word.kind == "variable"))
+    names, depth = [], 0
+    for word in words(text):
+        depth += (word.text == "[") - (word.text == "]")
+        if word.kind == "variable" and (not depth or word.text[1:] in known):
+            names.append(word.text[1:])
+    return list(dict.fromkeys(names))
 
 
 def interpolate(text: str, values: Mapping[str, str], *, plain: bool = False) -> str:

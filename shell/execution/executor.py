@@ -123,7 +123,7 @@ def execute(context: Context, sql: str) -> Result:
 
 def _parameters(context: Context, sql: str) -> dict[str, Any] | None:
     """The variables that the statement names, bound as parameters: never pasted into the text."""
-    names = variables_of(sql)
+    names = variables_of(sql, context.settings.variables)
     missing = [name for name in names if name not in context.settings.variables]
     if missing:
         raise CommandError(f"the variable {missing[0]} has no value; \\set {missing[0]} VALUE gives it one")
