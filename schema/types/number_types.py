@@ -13,7 +13,7 @@ import re
 import struct
 from collections.abc import Callable
 from decimal import ROUND_HALF_UP, Decimal, InvalidOperation
-from typing import Any
+from typing import Any, TypeVar
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import new_context
@@ -38,6 +38,8 @@ from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
 INTEGER_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
 NUMERIC_MAX_PRECISION = 1000
 NUMERIC_MAX_SCALE = 1000
+
+T = TypeVar("T")
 
 _INTEGER_TEXT = re.compile(
     r"\s*([+-]?)(?:(\d+(?:_\d+)*)|(0[xX](?:_?[0-9a-fA-F])+|0[oO](?:_?[0-7])+|0[bB](?:_?[01])+))\s*"
@@ -196,15 +198,15 @@ def read_numeric(text: str) -> Decimal:
     return without_exponent(value)
 
 
-def with_any_digits(key_of: Callable[..., Any], *arguments: Any) -> Any:
-    """Call the function of an index, in which casts accept the digits of all scripts. Stored rows may have them."""
+def with_any_digits(function: Callable[..., T], *arguments: Any) -> T:
+    """Call a function whose casts accept the digits of all scripts. Indexed rows and stored defaults may have them."""
     try:
-        return key_of(*arguments)
+        return function(*arguments)
     except DataError as error:
         if error.sqlstate != sqlstate.INVALID_TEXT_REPRESENTATION or active_overrides():
             raise
     with overriding(Overrides({read_numeric: lambda text: without_exponent(parse_json_number(str(Decimal(text))))})):
-        return key_of(*arguments)
+        return function(*arguments)
 
 
 def _check_script(name: str, text: str) -> None:

@@ -29,6 +29,7 @@ from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
+from exdbsql.schema.types.number_types import with_any_digits
 from exdbsql.schema.types.sql_types import BIGINT, TEXT
 from exdbsql.schema.values.session_zone import in_utc
 
@@ -129,7 +130,7 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
     if column.default is None:
         return null(column.type)
     context, node, value = stored_expression(column.default, dictionary, None, ROW_REL, "DEFAULT", owner=table.name)
-    return in_utc(operators.assigned, context, node, value, column.type, column.name)
+    return with_any_digits(in_utc, operators.assigned, context, node, value, column.type, column.name)
 
 
 def bound_generated(dictionary: Dictionary, table: Table, position: int, rel: int) -> Expr:

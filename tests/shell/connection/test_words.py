@@ -56,6 +56,7 @@ def test_inside_literal(text, inside):
 
 def test_variables():
     assert variables_of("SELECT :a, ':b', x::int, a[b:e], /* /* */ :f */ a$b$, :c -- :d\n WHERE y = :a") == ["a", "c"]
+    assert variables_of("SELECT a[:n], a[:i], :x", {"i"}) == ["i", "x"]
 
 
 @given(st.text(alphabet="ab '\"$;-/*\n:e\\0.", max_size=40))
