@@ -27,7 +27,7 @@ AddColumn(constraints,if_not_exists,sequence) AddConstraint(primary,include) Add
 AddLabel(if_not_exists,neighbour,before) AlterDatabase(setting,value,new_name) AlterDefaults AlterDomain
 AlterIndex(if_exists) AlterMaterializedView(if_exists,is_populated) AlterSchema AlterSequence(if_exists,new_name)
 AlterTable(if_exists) AlterType AlterView(if_exists) Check(is_valid)
-Column(not_null,default,generated,identity,domain,collation) CommentOn ConfigureRole CreateDatabase(owner) CreateDomain
+Column(not_null,default,generated,identity,domain,collation) CommentOn ConfigureRole CreateDatabase(owner,ignored) CreateDomain
 CreateIndex(if_not_exists,concurrently) CreateMaterializedView(if_not_exists,sequences)
 CreateSchema(owner,if_not_exists) CreateSequence(if_not_exists,is_temporary) CreateTable(if_not_exists,sequences)
 CreateTableLike(if_not_exists,sequences,clauses,elements,head,tail) CreateType CreateView(or_replace,options)
@@ -52,7 +52,7 @@ Call(schema,is_sql_form,is_star,is_distinct,is_variadic,is_within_group,order,fi
 Collate ColumnDefinition(type) ColumnRef CommonTable Default DerivedTable Exists Field Frame FrameBound FunctionTable
 GroupingSet InList InQuery Index Into IsDistinct(is_symbol) IsJson IsNull IsTruth
 Join(on,using,is_natural,is_parenthesized,end)
-Like Logical NamedArgument NamedWindow Not Null Number Operator Parameter Prefix Quantified Row
+Like Logical NamedArgument NamedWindow Not Null Number Operator(in_catalog) Parameter Prefix Quantified(in_catalog) Row
 Select(with_,order,limit,offset,with_ties,targets,is_distinct,distinct_on,into,from_,where,group,is_group_distinct,having,windows)
 SetOperation(with_,order,limit,offset,with_ties) SortKey Star String Subquery Subscript TableFunction TableRef(only)
 Target TypeName ValueKeyword(precision) Values(with_,order,limit,offset,with_ties,rows) When

@@ -115,9 +115,9 @@ def _targets(statement: DdlStatement) -> Iterable[str]:
             return [index.table]
         case DropRoutine(names):
             return [one.name for one in names]
-        case AccessChange(GrantPrivileges() as grant):
+        case AccessChange(action=GrantPrivileges() as grant):
             return [*(grant.names or ()), *(one.name for one in grant.routines)]
-        case AccessChange(SetOwner() as change):
+        case AccessChange(action=SetOwner() as change):
             return [change.routine.name if change.routine else change.name]
     return ()
 

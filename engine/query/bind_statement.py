@@ -12,6 +12,7 @@ from exdbsql.engine.query.binder.limits import without_needless_limit
 from exdbsql.engine.query.binder.merge import bind_merge
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.binder.with_clause import CommonTables
+from exdbsql.engine.query.definitions.code_privileges import index_requirements
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
@@ -93,6 +94,16 @@ def _with_changes(tree: syntax.Statement, context: StatementContext, statistics:
 
 
 def _change(node: syntax.Change, queries: QueryBinder) -> Change:
+    change, context = _bound_change(node, queries), queries.context
+    if not isinstance(node, syntax.Delete):
+        assigned = (
+            [c.name for one in node.assignments for c in one.columns] if isinstance(node, syntax.Update) else None
+        )
+        context.requirements += index_requirements(context.dictionary, change.row.table, assigned)
+    return change
+
+
+def _bound_change(node: syntax.Change, queries: QueryBinder) -> Change:
     if isinstance(node, syntax.Insert):
         return ChangeBinder(queries, node, "INSERT").insert(node)
     if isinstance(node, syntax.Update):

@@ -25,11 +25,13 @@ class RoutineCall(NamedTuple):
     Attributes:
         argument_types: one for each of ``routine.arguments``, with polymorphic types resolved.
         result_type: of the value or of each element of a set. A record type has its attributes if they are known.
+        is_support: whether an aggregate makes the call. Its owner then needs EXECUTE, and not the current role.
     """
 
     routine: Routine
     argument_types: tuple[SqlType, ...]
     result_type: SqlType
+    is_support: bool = False
 
 
 class TriggerCall(NamedTuple):

@@ -44,6 +44,10 @@ _NONE: Final[Iterator[Any]] = iter(())
 class SessionSettings(Protocol):
     """The settings of a session, as current_setting and set_config reach them. Names are in lower case."""
 
+    @property
+    def is_restricted(self) -> bool:
+        """Whether a security-restricted operation is running."""
+
     def get(self, name: str) -> str:
         """The value; ProgrammingError 42704 for an unknown name."""
 

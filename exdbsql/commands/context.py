@@ -151,6 +151,7 @@ class CommandSession(Protocol):
     engine: Engine
     settings: Settings
     prepared: dict[str, Prepare]
+    skipped_roles: set[str]
     copying: CopyIn | None
     may_use_files: bool
     history_bytes: int | None

@@ -208,7 +208,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         raise ProgrammingError(f'cursor "{statement.name}" already exists', sqlstate=states.DUPLICATE_CURSOR)
     if first_keywords(statement.query, 1) != ("SELECT",):  # a SELECT may lock rows, but only WITH can change them
         session.plan_query(statement.query, statement.parameters)
-    elif session.plan(statement.query, statement.parameters).writes and statement.hold:
+    elif session.plan(statement.query, statement.parameters).changes_rows and statement.hold:
         raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
     shape, first, _, more = session.run(statement.query, statement.parameters)
     backward = statement.scroll is not False

@@ -53,5 +53,6 @@ def _tables_of(session: CommandSession, name: str, text: str, privileges: list[s
     access, user = planned.dictionary.access, session.settings.current_user
     if not access.is_superuser(user):
         for needed in planned.statement.requirements:
-            access.require(needed.role or user, needed.key, *privileges)
+            if needed.privilege == "SELECT":
+                access.require(needed.role or user, needed.key, *privileges)
     return [session.tables[table] for table in sorted(planned.tables)]

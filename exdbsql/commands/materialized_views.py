@@ -9,6 +9,7 @@ from exdbsql.commands.statement_cache import DdlText, PlannedStatement
 from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.triggers.deferred import check_not_in_use
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
@@ -87,6 +88,7 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
     require_materialized_view(transaction.dictionary, name)
     store = transaction.table(name)
     transaction.below.access.require_owner(session.settings.current_user, ObjectKey("table", name))
+    check_not_in_use(transaction, [name], "REFRESH MATERIALIZED VIEW")
     transaction.check_tables([name])
     rows = _query_rows(session, transaction, store.definition) if with_data else []
     # Concurrent refreshes conflict on the rows that they delete. Without rows they must conflict on the table.
@@ -125,7 +127,12 @@ def _query_rows(session: CommandSession, transaction: Transaction, view: Table) 
         access.require(needed.role or owner, needed.key, needed.privilege)
     positions = column_positions([column.name for column in query.statement.columns or ()], view.column_names)
     run = partial(session.run_nested, transaction, query, query.bind(None))
-    rows = transaction.given_values.run_as(owner, run, restricted=True)
+    changing = transaction.changing
+    try:
+        transaction.changing += (view.name,)
+        rows = transaction.given_values.run_as(owner, run, restricted=True)
+    finally:
+        transaction.changing = changing
     columns = list(zip(positions, view.column_types, strict=True))
     found = [column.type for column in query.statement.columns or ()]
     places = [at for at, t in columns if (source := found[at]) and is_padded(source) and not is_padded(t)]

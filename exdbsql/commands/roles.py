@@ -10,7 +10,7 @@ from functools import partial
 from itertools import islice
 from typing import Final
 
-from exdbsql.cluster.features import LEVEL_2_DDL
+from exdbsql.cluster.features import LEVEL_2_DDL, LEVEL_3_DDL
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.engine.ddl.temporary import for_temporary
 from exdbsql.schema.base.notices import Notice
@@ -20,10 +20,11 @@ from exdbsql.schema.base.tokens import Token, scan, tokenize
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.ddl.access import LOOKAHEAD, AccessParser, is_access_statement
 from exdbsql.schema.ddl.resolution import ResolvingReader
-from exdbsql.schema.errors import Error, NotSupportedError
-from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import PUBLIC
+from exdbsql.schema.model.access_actions import AccessAction, AlterDefaults, GrantPrivileges, GrantRoles, SetOwner
 from exdbsql.schema.model.ddl_statements import AccessChange
-from exdbsql.schema.sqlstate import SYNTAX_ERROR
+from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME, SYNTAX_ERROR
 from exdbsql.schema.types.token_reader import TokenReader
 
 STARTUP_DATABASE: Final = "schema"
@@ -99,31 +100,67 @@ def has_effect(session: CommandSession, database: CommandDatabase, change: Acces
         for name in (action.name,) if isinstance(action, SetOwner) else action.names or ():
             is_known = name in session.dictionary.databases or database.name in (name, STARTUP_DATABASE)
             if action.kind == "database" and not is_known:
-                _notice(session, f'NOTICE: database "{name}" does not exist, skipping')
+                if _revokes(action) and not _loads_dump(session) and name not in ("postgres", "template1"):
+                    raise ProgrammingError(f'database "{name}" does not exist', sqlstate=INVALID_CATALOG_NAME)
+                _notice(session, f'WARNING: database "{name}" does not exist, skipping')
                 return False
     is_temporary = for_temporary(change, session.permanent_dictionary) is not None
     if database.replication is not None and not is_temporary:
         database.replication.read_mark()  # a REVOKE must see the GRANT that another node has committed
     before = session.dictionary if is_temporary else session.permanent_dictionary
     after, notices = change_access(before, change)
+    for role in _named_roles(action):
+        if role != PUBLIC and role not in before.access.roles:
+            if _revokes(action) and not _loads_dump(session) and role not in session.skipped_roles:
+                before.access.role(role)  # It raises 42704.
+            session.skipped_roles.add(role)
     for notice in dict.fromkeys(notices):
         _notice(session, notice)
+    if isinstance(action, GrantPrivileges) and action.kind == "language" and after is not before:
+        try:
+            database.require_level(LEVEL_3_DDL, "a privilege on a language")
+        except NotSupportedError:
+            _notice(session, "WARNING: privileges on languages need all nodes to be upgraded, skipping")
+            return False
     return after is not before or before.access != session.engine.dictionary.access
 
 
-def skips_unknown_role(session: CommandSession, setting: str, name: str | None) -> bool:
-    """Whether a superuser's SET names a role of another server, as in a dump, and gives only a notice.
+def _named_roles(action: AccessAction) -> tuple[str, ...]:
+    match action:
+        case GrantPrivileges():
+            return action.grantees
+        case GrantRoles():
+            return (*action.roles, *action.members)
+        case AlterDefaults():
+            return (*action.roles, *action.change.grantees)
+        case SetOwner():
+            return (action.owner,)
+    return ()
 
-    Applications use SET ROLE to give up privileges, so it is skipped only in a database that has no other roles.
+
+def _revokes(action: AccessAction) -> bool:
+    change = action.change if isinstance(action, AlterDefaults) else action
+    return isinstance(change, GrantPrivileges | GrantRoles) and change.revoke
+
+
+def _loads_dump(session: CommandSession) -> bool:
+    """A dump turns this setting off, because it names objects that are absent. These may be roles and databases."""
+    return session.settings.get("check_function_bodies") == "off"
+
+
+def skips_unknown_role(session: CommandSession, setting: str, name: str | None) -> bool:
+    """Whether a superuser's SET names a role of another server, as in a dump, and gives only a warning.
+
+    Applications use both settings to give up privileges. If other roles exist, only a dump's change of user is skipped.
     """
     if name in (None, "none") or setting not in ("role", "session_authorization"):
         return False
     access = session.dictionary.access
     if name in access.roles or not access.is_superuser(session.settings.current_user):
         return False
-    if setting == "role" and len(access.roles) > 1:
+    if len(access.roles) > 1 and (setting == "role" or not _loads_dump(session)):
         return False
-    _notice(session, f'NOTICE: role "{name}" does not exist, skipping')
+    _notice(session, f'WARNING: role "{name}" does not exist, skipping')
     return True
 
 

@@ -9,8 +9,10 @@ from dataclasses import replace
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.setting_definitions import find_setting
+from exdbsql.commands.settings import IDENTITY
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.query.binder.triggers import bound_condition
+from exdbsql.engine.query.definitions.code_privileges import expression_requirements
 from exdbsql.engine.query.definitions.routine_resolution import check_defaults
 from exdbsql.engine.routines.compiler import validate_routine
 from exdbsql.schema.base.notices import Notice
@@ -25,8 +27,11 @@ from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import completed
 from exdbsql.schema.changes.routine_uses import all_uses, described
 from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.model.access import ObjectKey, language_key
 from exdbsql.schema.model.ddl_statements import (
     AlterRoutine,
+    AlterTable,
+    CreateIndex,
     CreateRoutine,
     CreateTrigger,
     DdlStatement,
@@ -39,6 +44,7 @@ from exdbsql.schema.model.routine_lookup import matching, missing_type, written_
 from exdbsql.schema.model.routine_types import shown_type, user_type_name
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.model.table_rules import index_expressions
 
 
 def with_session_settings(session: CommandSession, ddl: DdlText) -> DdlText:
@@ -53,7 +59,7 @@ def _checked(session: CommandSession, change: SettingChange) -> SettingChange:
     name, value, from_current = change
     if name is None:
         return change
-    if find_setting(name).is_privileged:
+    if name not in IDENTITY and find_setting(name).is_privileged:
         session.require_superuser(f"set {name}")
     if from_current:
         return SettingChange(name, session.settings.get(name))
@@ -62,8 +68,13 @@ def _checked(session: CommandSession, change: SettingChange) -> SettingChange:
 
 
 def check_code(session: CommandSession, statement: DdlStatement, text: str) -> None:
-    """Raise the errors in the defaults and the body of a new routine, or in the condition of a new trigger."""
-    if isinstance(statement, CreateRoutine):
+    """Raise the errors in the defaults and the body of a new routine, or in the condition of a new trigger.
+
+    The expressions of a new index or generated column need their privileges.
+    """
+    if isinstance(statement, CreateIndex | AlterTable):
+        _authorize_expressions(session.dictionary, statement)
+    elif isinstance(statement, CreateRoutine):
         _check_routine(session, statement, text)
     elif isinstance(statement, CreateTrigger) and statement.trigger.condition is not None:
         made, name = session.dictionary, statement.relation
@@ -72,7 +83,30 @@ def check_code(session: CommandSession, statement: DdlStatement, text: str) -> N
             bound_condition(made, made.tables.get(name) or made.views[name], statement.trigger.condition)
 
 
+def _authorize_expressions(before: Dictionary, statement: CreateIndex | AlterTable) -> None:
+    """The table's owner builds an index, and the current role computes a column."""
+    access = before.access
+    if not before.routines or len(access.roles) == 1:
+        return
+    name = statement.index.table if isinstance(statement, CreateIndex) else statement.name
+    made = before.preview(statement)
+    if (table := made.tables.get(name)) is None:
+        return
+    owner = access.acl(ObjectKey("table", name)).owner
+    indexes = [one for one in made.indexes_of(name) if before.indexes.get(one.name) != one]
+    columns = [one for one in table.columns if one not in before.tables[name].columns]
+    texts = [(owner, text) for index in indexes for text, _ in index_expressions(index)]
+    texts += [(statement.role, one.generated) for one in columns if one.generated is not None]
+    for role, text in texts:
+        with _without_position():
+            for needed in expression_requirements(made, table, text):
+                access.require(needed.role or role, needed.key, needed.privilege)
+
+
 def _check_routine(session: CommandSession, statement: CreateRoutine, text: str) -> None:
+    if statement.routine.aggregation is None:
+        language = language_key(session.names.path.database, statement.routine.language)
+        session.dictionary.access.require(statement.role, language, "USAGE")
     made = session.dictionary.with_ddl(statement)
     routine = current(made, completed(statement.routine, made))
     assert routine is not None

@@ -37,7 +37,7 @@ class Values:
 
 _NOTHING_SET: Final = Values({}, {})
 _SHORT_VALUE: Final = 64
-_IDENTITY: Final = ("role", "session_authorization")
+IDENTITY: Final = ("role", "session_authorization")
 
 
 class Settings:
@@ -123,7 +123,7 @@ class Settings:
         return self.values.local.get(name, self.values.session.get(name, self._defaults.get(name, setting.default)))
 
     def _find(self, name: str) -> Setting:
-        return Setting("", self._identity) if name in _IDENTITY else find_setting(name)
+        return Setting("", self._identity) if name in IDENTITY else find_setting(name)
 
     def _identity(self, name: str, value: str) -> str:
         self.check_identity(name, value)
@@ -168,7 +168,7 @@ class Settings:
                 (55P02).
         """
         setting = self._find(name)
-        if self._acting is not None and name in _IDENTITY:
+        if self._acting is not None and name in IDENTITY:
             place = "security-restricted operation" if self.is_restricted else "security-definer function"
             raise denied(f'cannot set parameter "{name}" within {place}')
         if setting.is_privileged and not self.is_superuser(self.current_user):
@@ -199,7 +199,7 @@ class Settings:
     def reset_all(self, *, in_transaction: bool = False) -> None:
         """Restore the default of every setting except the roles."""
         parts = (self.values.session, self.values.local)
-        session, local = ({name: part[name] for name in _IDENTITY if name in part} for part in parts)
+        session, local = ({name: part[name] for name in IDENTITY if name in part} for part in parts)
         self._replace(Values(session, local), in_transaction)
 
     def _replace(self, made: Values, in_transaction: bool) -> None:
@@ -218,7 +218,7 @@ class Settings:
     def _choose_roles(self) -> bool:
         """Derive the three roles from the values, and return whether one has changed."""
         before = self.current_user, self.selected_role, self.session_user
-        role, self.session_user = map(self.get, _IDENTITY)
+        role, self.session_user = map(self.get, IDENTITY)
         self.selected_role = self.session_user if role == "none" else role
         self.current_user = self._acting or self.selected_role
         return before != (self.current_user, self.selected_role, self.session_user)

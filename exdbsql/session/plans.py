@@ -123,6 +123,8 @@ class SessionPlans:
     def require_create(self, *, temporary: bool) -> None:
         """Raise 42501 unless the current role may create a temporary relation. Permanent DDL checks its schema."""
         access = self.authorization.access()
+        if temporary and self._settings.is_restricted:
+            raise denied("cannot create temporary object within security-restricted operation")
         if temporary:
             access.require(self._settings.current_user, ObjectKey("database", self.path.database), "TEMPORARY")
 

@@ -62,6 +62,7 @@ class Session:
     Attributes:
         notices: those that the client has not received yet.
         prepared: statements that PREPARE has given a name.
+        skipped_roles: the unknown roles that statements have skipped with a warning.
         copying: the COPY FROM that is under way.
         history_bytes: the size up to which a cursor without SCROLL keeps the rows that it has passed, or None for any.
         may_use_files: whether COPY may read and write files of this process's machine.
@@ -71,6 +72,7 @@ class Session:
         self.may_use_files = True
         self.copying: CopyIn | None = None
         self.prepared: dict[str, Prepare] = {}
+        self.skipped_roles: set[str] = set()
         self.engine, self.settings = database.engine, Settings()
         self._database, self._running, self._cluster = database, Cancellation(), NodeCalls(database, self)
         self.notices: list[Notice] = []
@@ -312,7 +314,7 @@ class Session:
     def plan_query(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Like `plan`, for a query that neither changes nor locks rows."""
         found = self.plan(sql, parameters)
-        if not found.gives_rows or found.writes:
+        if not found.gives_rows or found.changes_rows or found.shape.kind == "CALL":
             raise ProgrammingError("expected a query that neither changes nor locks rows", sqlstate=states.SYNTAX_ERROR)
         return found
 

@@ -28,6 +28,11 @@ class SettingFunctions:
         self._settings = settings
         self._block = block
 
+    @property
+    def is_restricted(self) -> bool:
+        """Whether a security-restricted operation is running."""
+        return self._settings.is_restricted
+
     def get(self, name: str) -> str:
         """The value; ProgrammingError 42704 for an unknown name."""
         return self._block.modes.shown(name) if name in OF_TRANSACTION else self._settings.get(name)

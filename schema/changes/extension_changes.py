@@ -7,10 +7,16 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.manifests import Manifest, extensions
 from exdbsql.schema.base.stored_names import bare_name, split_name, stored_name
-from exdbsql.schema.changes.extension_uses import dependents, described_dependent, without_dependents
+from exdbsql.schema.changes.extension_uses import (
+    dependents,
+    described_dependent,
+    duplicate_function,
+    without_dependents,
+)
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.routine_uses import Use
 from exdbsql.schema.changes.type_rules import in_use, require_no_such_type
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, database_key, denied, initial_acl
@@ -53,12 +59,16 @@ def _version(manifest: Manifest, wanted: str | None) -> str:
 
 
 def _require_room(dictionary: "Dictionary", manifest: Manifest, schema: str) -> None:
-    """The schema exists, and none of its types or relations has the name of one of the extension's types."""
+    """The schema exists, and none of its objects has the name of a type or the signature of a function of the extension."""
     if bare_name(schema) != "pg_catalog":
         require_schema(dictionary, schema)
     for word in manifest.types:
         for taken in (dictionary.types, dictionary.tables, dictionary.views):
             require_no_such_type(stored_name(split_name(schema)[0], bare_name(schema), word), taken)
+    for word in manifest.functions:
+        for routine in dictionary.routines.get(stored_name(split_name(schema)[0], bare_name(schema), word), ()):
+            if resolver().is_member(manifest, word, [one.type for one in routine.inputs]):
+                raise duplicate_function(routine)
 
 
 def _owned(dictionary: "Dictionary", name: str, role: str) -> Extension:

@@ -119,6 +119,20 @@ def require_extensions(before: "Dictionary", made: "Dictionary") -> None:
                     resolver().called_routines(text, _without(made, partial(_is_elsewhere, key)))
 
 
+def replaces_member(dictionary: "Dictionary", routine: Routine) -> bool:
+    """Whether an extension has a function with the schema, name and input types of a routine."""
+    database, _, name = split_name(routine.name)
+    installed = (dictionary.extensions.get(stored_schema(database, one.name)) for one in listing("functions", name))
+    folders = [one.manifest for one in installed if one is not None and one.schema == schema_of(routine.name)]
+    return any(resolver().is_member(folder, name, [one.type for one in routine.inputs]) for folder in folders)
+
+
+def duplicate_function(routine: Routine) -> ProgrammingError:
+    """The error 42723."""
+    message = f'function "{bare_name(routine.name)}" already exists with same argument types'
+    return ProgrammingError(message, sqlstate="42723")
+
+
 def _require_free_names(before: "Dictionary", made: "Dictionary") -> None:
     """Raise 42710 if a new type or relation has the name of an extension's type in the same schema."""
     for part in ("types", "tables", "views") if made.extensions else ():

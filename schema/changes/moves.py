@@ -7,6 +7,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import sibling_name, split_name
 from exdbsql.schema.changes.routine_renames import with_followed_names
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
+from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.references import with_moved_names
@@ -70,6 +71,9 @@ class _Move:
         match part:
             case "comments":
                 key = self.comment(key)
+            case "objects" if key.kind == "language":
+                database, _, language = split_name(key.name)
+                key = language_key(self.name(database, "database"), language)
             case "objects":
                 key = key._replace(name=self.name(key.name, key.kind))
             case "defaults":

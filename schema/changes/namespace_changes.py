@@ -242,7 +242,9 @@ def _drop_database(dictionary: "Dictionary", statement: ddl.DropDatabase) -> "Di
     made = _without_schemas(dictionary, _schemas_of(dictionary, gone.name, "drop"))
     return made.changed(
         databases=made.databases.without((gone.name,)),
-        access=replace(made.access, objects=made.access.objects.without((gone,))),
+        access=replace(
+            made.access, objects=made.access.objects.without(made.structure.keys(("database", gone.name), "objects"))
+        ),
     )
 
 

@@ -37,6 +37,7 @@ from exdbsql.schema.model.access import (
     ObjectKey,
     database_key,
     denied,
+    language_key,
     schema_key,
 )
 from exdbsql.schema.model.ddl_statements import (
@@ -69,6 +70,14 @@ def change_access(dictionary: "Dictionary", statement: AccessChange) -> "tuple[D
 
 def _invalid(message: str) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=sqlstate.INVALID_GRANT_OPERATION)
+
+
+def _trusted_language(name: str) -> str:
+    if name in ("c", "internal"):
+        raise ProgrammingError(f'language "{name}" is not trusted', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    if name not in ("sql", "plpgsql"):
+        raise ProgrammingError(f'language "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+    return name
 
 
 class _Changes(RoleChanges):
@@ -121,6 +130,8 @@ class _Changes(RoleChanges):
     def _find(self, kind: str, name: str) -> ObjectKey:
         if kind == "type" and name not in self.dictionary.types:
             raise ProgrammingError(f'type "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+        if kind == "language":
+            return language_key(self._database, _trusted_language(name))
         if kind == "schema":
             return require_schema(self.dictionary, name)
         if kind in ("type", "database"):
@@ -137,13 +148,13 @@ class _Changes(RoleChanges):
 
     def _is_supported(self, action: actions.GrantPrivileges, *kinds: str) -> bool:
         if action.has_columns:
-            self.notices.append("NOTICE: privileges on columns are not supported, skipping")
+            self.notices.append("WARNING: privileges on columns are not supported, skipping")
         if action.kind not in kinds:
-            self.notices.append(f"NOTICE: privileges on {action.kind.upper()} objects are not supported, skipping")
+            self.notices.append(f"WARNING: privileges on {action.kind.upper()} objects are not supported, skipping")
         return action.kind in kinds
 
     def _grant(self, action: actions.GrantPrivileges) -> None:
-        if not self._is_supported(action, "table", "sequence", "schema", "database", *_ROUTINE_WORDS):
+        if not self._is_supported(action, "table", "sequence", "schema", "database", "language", *_ROUTINE_WORDS):
             return
         if action.kind in _ROUTINE_WORDS:
             keys = self._routine_keys(action)
@@ -179,7 +190,7 @@ class _Changes(RoleChanges):
             if split_name(name.name)[1] in SYSTEM_SCHEMAS or (
                 not matching(self.dictionary, name) and self._is_registered(name.name)
             ):
-                self.notices.append("NOTICE: privileges on built-in functions are not supported, skipping")
+                self.notices.append("WARNING: privileges on built-in functions are not supported, skipping")
             else:
                 found.append(find_routine(self.dictionary, name))
         return [one.key for one in found]

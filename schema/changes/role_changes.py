@@ -38,7 +38,7 @@ class RoleChanges:
         self.notices: list[str] = []
 
     def existing(self, names: tuple[str, ...], *, public: bool = False) -> list[str]:
-        """The roles that exist. For a superuser the others give a notice instead of an error, so that dumps load."""
+        """The roles that exist. For a superuser the others give a warning instead of an error, so that dumps load."""
         found = []
         for name in names:
             if public and name == PUBLIC:
@@ -46,7 +46,7 @@ class RoleChanges:
             elif name in self.access.roles or name == PUBLIC or not self.access.is_superuser(self.user):
                 found.append(self.access.role(name).name)
             else:
-                self.notices.append(f'NOTICE: role "{name}" does not exist, skipping')
+                self.notices.append(f'WARNING: role "{name}" does not exist, skipping')
         return found
 
     def lists_naming(self, *roles: str) -> list[tuple[ObjectKey, Acl]]:

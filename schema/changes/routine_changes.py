@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, schema_of, split_name, stored_name
+from exdbsql.schema.changes.extension_uses import duplicate_function, replaces_member
 from exdbsql.schema.changes.ownership import new_acl, require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import current, with_routines
@@ -14,7 +15,7 @@ from exdbsql.schema.changes.routine_rules import check_replacement, completed
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import INITIAL_ACCESS, denied, schema_key
-from exdbsql.schema.model.routine_lookup import find_routine, matching
+from exdbsql.schema.model.routine_lookup import find_routine, matching, support_functions
 from exdbsql.schema.model.routine_types import shown_type
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine, RoutineName
 
@@ -55,10 +56,15 @@ def create_routine(dictionary: "Dictionary", statement: ddl.CreateRoutine) -> "D
     _require_create(dictionary, statement.routine.name, role)
     routine = _with_settings(completed(statement.routine, dictionary), statement.settings)
     _check_options(dictionary, routine, role, sets_leakproof=routine.is_leakproof)
+    for function in support_functions(dictionary, routine).values():
+        access.require(role, function.key, "EXECUTE")
+    if replaces_member(dictionary, routine):
+        if not statement.or_replace:
+            raise duplicate_function(routine)
+        access.require_owner(role, routine.key)  # It has no list yet, so only a superuser passes.
     if (old := current(dictionary, routine)) is not None:
         if not statement.or_replace:
-            message = f'function "{bare_name(old.name)}" already exists with same argument types'
-            raise ProgrammingError(message, sqlstate=DUPLICATE_FUNCTION)
+            raise duplicate_function(old)
         access.require_owner(role, old.key)
         check_replacement(old, routine)
         return with_routines(dictionary, {old: replace(routine, comment=old.comment)})
@@ -104,7 +110,7 @@ def alter_routine(dictionary: "Dictionary", statement: ddl.AlterRoutine) -> "Dic
 def _renamed(dictionary: "Dictionary", old: Routine, name: str, role: str) -> "Dictionary":
     _require_create(dictionary, name, role)
     new = replace(old, name=name)
-    if current(dictionary, new) is not None:
+    if current(dictionary, new) is not None or replaces_member(dictionary, new):
         types = ", ".join(shown_type(one.type) for one in new.inputs)
         message = f'function {bare_name(name)}({types}) already exists in schema "{split_name(name)[1]}"'
         raise ProgrammingError(message, sqlstate=DUPLICATE_FUNCTION)

@@ -17,6 +17,7 @@ from exdbsql.schema.base.passwords import make_verifier, parse_verifier
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.names import read_column_names, read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_setting_value
+from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import access_actions as actions
@@ -339,6 +340,8 @@ class AccessParser:
             while not self._routines or reader.accept_symbol(","):
                 self._routines.append(read_routine_name(reader, kind))
             return kind, ()
+        if kind == "language" and isinstance(reader, ResolvingReader):  # In a logged text, the statement has no effect.
+            return kind, self._list(reader.name)
         while not (reader.next_is("to") or reader.next_is("from")):
             reader.take()
         return kind, ()

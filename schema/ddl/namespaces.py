@@ -8,10 +8,9 @@ from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_ta
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.types.token_reader import TokenReader
 
-_IGNORED_OPTIONS: Final = (
-    *("encoding", "locale", "lc_collate", "lc_ctype", "icu_locale", "locale_provider", "builtin_locale", "strategy"),
-    *("collation_version", "tablespace"),
-)
+_TEXT_OPTIONS: Final = ("encoding", "locale", "lc_collate", "lc_ctype", "icu_locale", "builtin_locale")
+_OWN_TEXT_RULES: Final = ("default", "utf8", "unicode", "6", "c", "posix", "c.utf8")
+_IGNORED_OPTIONS: Final = (*_TEXT_OPTIONS, "locale_provider", "strategy", "collation_version", "tablespace")
 _MOVABLE: Final = ("table", "view", "sequence", "type", "domain")
 
 
@@ -48,6 +47,7 @@ def read_namespace_statement(reader: TokenReader) -> ddl.DdlStatement | None:
 
 def _read_create_database(reader: TokenReader) -> ddl.CreateDatabase:
     name, owner = reader.database_name(new=True), None
+    ignored: list[str] = []
     reader.accept("with")
     while reader.peek() is not None:
         if reader.accept("connection", "limit"):
@@ -64,7 +64,9 @@ def _read_create_database(reader: TokenReader) -> ddl.CreateDatabase:
             owner = value.value
         elif option.value == "template" and value.value not in ("template0", "template1", "default"):
             raise reader.not_supported("a template other than template0 or template1", at=value)
-    return ddl.CreateDatabase(name, owner)
+        elif option.value in _TEXT_OPTIONS and value.value.lower().replace("-", "") not in _OWN_TEXT_RULES:
+            ignored.append(f'{option.value.upper()} "{value.value}"')
+    return ddl.CreateDatabase(name, owner, tuple(ignored))
 
 
 def _read_alter_database(reader: TokenReader) -> ddl.AlterDatabase:

@@ -18,6 +18,7 @@ from exdbsql.schema.base.stored_names import (
     bare_name,
     schema_of,
     split_name,
+    stored_name,
 )
 from exdbsql.schema.errors import ProgrammingError
 
@@ -35,13 +36,14 @@ PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "view": _TABLE,
     "sequence": ("SELECT", "UPDATE", "USAGE"),
     "type": ("USAGE",),
+    "language": ("USAGE",),
     "extension": (),
     "schema": ("USAGE", "CREATE"),
     "database": ("CREATE", "TEMPORARY", "CONNECT"),
     **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),
 }
 _PUBLIC_PRIVILEGES: Final = {
-    **dict.fromkeys(("type", "schema"), ("USAGE",)),
+    **dict.fromkeys(("type", "schema", "language"), ("USAGE",)),
     "database": ("TEMPORARY", "CONNECT"),
     **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),
 }
@@ -77,6 +79,11 @@ def schema_key(stored: str) -> ObjectKey:
 def database_key(stored: str) -> ObjectKey:
     """The database of an object or a schema."""
     return ObjectKey("database", split_name(stored)[0])
+
+
+def language_key(database: str, language: str) -> ObjectKey:
+    """A language of a database."""
+    return ObjectKey("language", stored_name(database, "pg_catalog", language))
 
 
 class Grant(NamedTuple):

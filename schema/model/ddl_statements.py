@@ -383,10 +383,11 @@ class SetSchema(Statement):
 
 @dataclass(frozen=True, slots=True)
 class CreateDatabase(Statement):
-    """``CREATE DATABASE``."""
+    """``CREATE DATABASE``. `ignored` are the options that would change results in PostgreSQL."""
 
     name: str
     owner: str | None = None
+    ignored: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

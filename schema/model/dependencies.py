@@ -98,6 +98,9 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         case "objects" if key.kind in ROUTINE_KINDS:
             yield "routine", key.stored_name
             yield from _role_terms(value.owner, value.grants)
+        case "objects" if key.kind == "language":
+            yield "database", split_name(key.name)[0]
+            yield from _role_terms(value.owner, value.grants)
         case "objects":
             yield key.kind if key.kind in ("schema", "database", "extension") else "name", key.name
             yield from _role_terms(value.owner, value.grants)

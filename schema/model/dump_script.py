@@ -145,6 +145,8 @@ class DumpScript:
         name = (
             self.names.shown_sql(routine_name_sql(routine)).partition(" ")[2] if routine else self._name(kind, key.name)
         )
+        if kind == "LANGUAGE":
+            name = bare_name(key.name)
         if owner != SUPERUSER and not (kind == "SEQUENCE" and self._dictionary.sequences[key.name].owned_by):
             yield f"ALTER {self._kind(kind, key.name)} {name} OWNER TO {quote_name(owner)};"
         initial = initial_acl(key.kind, owner, key.name).grants

@@ -23,12 +23,13 @@ from exdbsql.schema.base.stored_names import (
     temporary_name,
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey, schema_key
 from exdbsql.schema.model.extensions import with_shown_members
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import find_type, relation_of
+from exdbsql.schema.model.system_catalogs import CATALOGS
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.type_names import TypeScope
+from exdbsql.schema.types.type_names import TypeScope, unreserved_folder
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -118,9 +119,10 @@ class Names:
     def _listed(self) -> tuple[str, ...]:
         path = self.path
         names = dict.fromkeys(path.user if name == "$user" else name for name in path.schemas)
-        return tuple(name for name in names if name in (*SYSTEM_SCHEMAS, TEMPORARY_SCHEMA) or self._is_usable(name))
+        return tuple(name for name in names if name in (*SYSTEM_SCHEMAS, TEMPORARY_SCHEMA) or self.is_usable(name))
 
-    def _is_usable(self, schema: str) -> bool:
+    def is_usable(self, schema: str) -> bool:
+        """Whether a schema exists and the role has USAGE on it."""
         key = ObjectKey("schema", stored_schema(self.path.database, schema))
         return key.name in self.dictionary.schemas and self.dictionary.access.allows(self.path.user, key, "USAGE")
 
@@ -140,7 +142,7 @@ class Names:
             return False
         if self.path.is_stored or "pg_catalog" in (schema, schema or own):
             return True
-        return own in self.searched if schema is None else schema == own and self._is_usable(own)
+        return own in self.searched if schema is None else schema == own and self.is_usable(own)
 
     def qualifier(self, folder: Manifest, name: str) -> str:
         """The schema and the dot that a member of a folder needs under this path, if any."""
@@ -159,7 +161,26 @@ class Names:
 
     def relation(self, parts: Sequence[str]) -> str:
         """The stored name for ``[[database.]schema.]name``. The relation need not exist."""
-        return self._resolve(parts, self.is_relation)
+        stored = self._resolve(parts, self.is_relation)
+        if parts[0] in CATALOGS and len(parts) == 1 and self.is_relation(stored) and self.yields(stored, "pg_catalog"):
+            return stored_name(self.path.database, "pg_catalog", parts[0])
+        return stored
+
+    def yields(self, stored: str, schema: str) -> bool:
+        """Whether a built-in object or an extension's member in `schema` hides the user's object of its name.
+
+        Programs have objects whose names later releases added to pg_catalog. Unless the path lists that schema, a
+        permanent object of the current role or of a superuser therefore stays visible.
+        """
+        own, listed, known = split_name(stored)[1], self._listed, self.dictionary
+        if self.path.is_stored or own not in listed:
+            return False
+        if schema in listed:
+            return listed.index(schema) < listed.index(own)
+        note_names(ALL_NAMES)
+        kind = "type" if stored in known.types else known.kind_of_relation(stored).lower()
+        owner = known.access.acl(ObjectKey(kind, stored)).owner if kind not in ("index", "constraint") else ""
+        return own == TEMPORARY_SCHEMA or not (owner == self.path.user or known.access.is_superuser(owner))
 
     def type(self, parts: Sequence[str]) -> str:
         """Like `relation`, for a user-defined type."""
@@ -231,8 +252,19 @@ class Names:
         else:
             schemas = parts[-2:-1] or self.searched or ("",)
             candidates = [stored_name(database, schema, name) for schema in schemas]
+        if len(parts) > 1 or name.startswith(SEPARATOR):
+            self._require_usage(candidates[0])
         note_names(*candidates)
         return candidates
+
+    def _require_usage(self, stored: str) -> None:
+        """Raise 42501 unless the role may look up names in an object's schema. A stored text has passed this check."""
+        if (
+            self.path.user != SUPERUSER
+            and not self.path.is_stored
+            and (key := schema_key(stored)).name in self.dictionary.schemas
+        ):
+            self.dictionary.access.require(self.path.user, key, "USAGE")
 
     def _is_own_database(self, name: str) -> bool:
         return name == (self.path.database or self.path.default_database)
@@ -289,11 +321,14 @@ class _VisibleTypes(TypeScope):
         names = self._names
         schema, is_qualified, name = spelling.partition(SEPARATOR)
         if not is_qualified:
-            stored = names.type_or_relation((spelling,))
+            stored, folder = names.type_or_relation((spelling,)), unreserved_folder(spelling)
+            is_contested = folder and names.reaches(folder, None) and find_type(names.dictionary, stored)
+            if folder and is_contested and names.yields(stored, names.extensions.get(folder.name, "pg_catalog")):
+                raise KeyError(spelling)
         elif schema == TEMPORARY_SCHEMA:
             stored = temporary_name(name)
         else:
-            stored = stored_name(names.path.database, schema, name) if schema else spelling
+            stored = names.candidates((schema, name))[0] if schema else spelling
         note_names(relation_of(stored))
         found = find_type(names.dictionary, stored) if names.path.is_stored or names.in_database(stored) else None
         if found is None:
@@ -303,11 +338,11 @@ class _VisibleTypes(TypeScope):
     def __iter__(self) -> Iterator[str]:
         for stored in self._names.dictionary.types:
             database, schema, name = split_name(stored)
-            if database == self._names.path.database:
+            if database == self._names.path.database and self._names.is_usable(schema):
                 yield f"{schema}{SEPARATOR}{name}"
                 if stored != name:
                     yield stored
-                if self._names.type((name,)) == stored:
+                if self._names.type((name,)) == stored and name in self:
                     yield name
 
     def __len__(self) -> int:

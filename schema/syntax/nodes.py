@@ -105,11 +105,12 @@ class ValueKeyword(Expression):
 
 @dataclass(slots=True, eq=False, repr=False)
 class Operator(Expression):
-    """An operator with two operands. ``!=`` is ``<>``, and ``OPERATOR(pg_catalog.+)`` is ``+``."""
+    """An operator with two operands. ``!=`` is ``<>``, and ``OPERATOR(pg_catalog.+)`` is ``+`` with `in_catalog`."""
 
     op: str
     left: Expression
     right: Expression
+    in_catalog: bool = False
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -128,6 +129,7 @@ class Quantified(Expression):
     left: Expression
     right: Expression | Query
     is_all: bool
+    in_catalog: bool = False
 
 
 @dataclass(slots=True, eq=False, repr=False)

@@ -141,24 +141,25 @@ def read_operator_name(reader: Reader) -> str:
 
 
 def _binary(reader: Reader, left: Expression, level: int) -> Expression:
+    in_catalog = reader.key == "operator" and reader.tokens[reader.at + 2].value == "pg_catalog"
     start, op = reader.start, read_operator_name(reader)
     if reader.key in _QUANTIFIERS:
-        return _quantified(reader, start, op, left)
+        return _quantified(reader, start, op, left, in_catalog)
     right = read_expression(reader, level)
     if op == "<=>":
         reader.distances = None if reader.distances is None else reader.distances + 1
         return nodes.IsDistinct(start, left, right, True, is_symbol=True)
-    return nodes.Operator(start, op, left, right)
+    return nodes.Operator(start, op, left, right, in_catalog)
 
 
-def _quantified(reader: Reader, start: int, op: str, left: Expression) -> Expression:
+def _quantified(reader: Reader, start: int, op: str, left: Expression, in_catalog: bool = False) -> Expression:
     is_all = reader.take().value == "all"
     if reader.key == "array":
-        return nodes.Quantified(start, op, left, operands.read_operand(reader), is_all)
+        return nodes.Quantified(start, op, left, operands.read_operand(reader), is_all, in_catalog)
     reader.expect("(")
     right = operands.read_query_or_expression(reader)
     reader.expect(")")
-    return nodes.Quantified(start, op, left, right, is_all)
+    return nodes.Quantified(start, op, left, right, is_all, in_catalog)
 
 
 def _collation(reader: Reader) -> str:

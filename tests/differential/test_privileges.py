@@ -1,7 +1,7 @@
-"""Replays privileges.txt, whose results come from PostgreSQL.
+"""Replays privileges.txt and other_roles.txt, whose results come from PostgreSQL.
 
-``python tests/differential/test_privileges.py CONNINFO`` records them again. It needs a superuser, an empty database and
-trust authentication.
+``python tests/differential/test_privileges.py CONNINFO SCRIPT`` records one again. It needs a superuser, an empty
+database and trust authentication.
 """
 
 import sys
@@ -16,12 +16,12 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 
-SCRIPT = Path(__file__).with_name("privileges.txt")
+SCRIPTS = [Path(__file__).with_name(name) for name in ("privileges.txt", "other_roles.txt")]
 
 
-def replay(connect, error_type):
+def replay(script, connect, error_type):
     connect = cache(connect)
-    for line in SCRIPT.read_text().splitlines():
+    for line in script.read_text().splitlines():
         if line.startswith("#"):
             yield line
             continue
@@ -35,7 +35,8 @@ def replay(connect, error_type):
 
 
 @pytest.mark.parametrize("isolation", ["repeatable read", "read committed"])
-def test_privileges_match_postgresql(isolation):
+@pytest.mark.parametrize("script", SCRIPTS, ids=lambda path: path.stem)
+def test_privileges_match_postgresql(script, isolation):
     with Database("test", Engine(Dictionary(), debug=True)) as database:
 
         def connect(role):
@@ -45,7 +46,7 @@ def test_privileges_match_postgresql(isolation):
             session.autocommit = True
             return Connection(session)
 
-        pairs = zip(replay(connect, Error), SCRIPT.read_text().splitlines(), strict=True)
+        pairs = zip(replay(script, connect, Error), script.read_text().splitlines(), strict=True)
         assert [(found, expected) for found, expected in pairs if found != expected] == []
 
 
@@ -55,4 +56,5 @@ if __name__ == "__main__":
     def connect_postgresql(role):
         return psycopg.connect(sys.argv[1], autocommit=True, user=None if role == "su" else role)
 
-    SCRIPT.write_text("\n".join(replay(connect_postgresql, psycopg.Error)) + "\n")
+    script = Path(sys.argv[2])
+    script.write_text("\n".join(replay(script, connect_postgresql, psycopg.Error)) + "\n")

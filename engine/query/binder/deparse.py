@@ -18,6 +18,7 @@ from exdbsql.engine.query.catalog.member_names import function_schema, operator_
 from exdbsql.engine.query.functions.conversions import common_type
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.relative_dates import is_relative
+from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.semantics import extension_operators
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema.base.identifiers import quote_name, quote_text
@@ -151,6 +152,10 @@ class _Printer:
 
     def _operation(self, node: syntax.Expression) -> _Printed:
         match node:
+            case syntax.Operator(in_catalog=True) | syntax.Quantified(in_catalog=True) if is_extension_type(
+                self._type(node.left)
+            ):
+                raise _unprintable()
             case syntax.Operator():
                 return self._binary(node.left, node.op, node.right)
             case syntax.Prefix():

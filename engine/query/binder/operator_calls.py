@@ -12,6 +12,7 @@ from exdbsql.engine.query.functions.signatures import is_extension_type, resolve
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
 from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, CIDR, DOUBLE, INET, INTEGER, JSONB, NUMERIC, TEXT
 
@@ -39,7 +40,9 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
         if rows.has_fields(binder, node.left) or rows.has_fields(binder, node.right):
             return rows.comparison(binder, node, comparison)
         sides = compared_identifiers(binder.context, binder.bind(node.left), binder.bind(node.right))
-        return operators.comparison(binder.context, node, comparison, *sides)
+        return operators.comparison(
+            binder.context, node, comparison, *(operand(binder.context, node, side) for side in sides)
+        )
     chain = [node]
     while isinstance(below := chain[-1].left, syntax.Operator) and below.op not in operators.COMPARISONS:
         chain.append(below)
@@ -57,9 +60,17 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
     return Fold(result.type, result.nullable, first, tuple(steps)) if steps else result
 
 
+def operand(context: StatementContext, node: syntax.Operator | syntax.Quantified, value: Expr) -> Expr:
+    """An operator of pg_catalog takes the string type of an extension in another schema as text."""
+    folders = listing("types", value.type.name) if node.in_catalog and value.type is not None else ()
+    is_outside = any(context.names.extensions.get(one.name) != "pg_catalog" for one in folders)
+    return extension_operators.as_text(value) if is_outside else value
+
+
 def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
     """An operator other than a comparison, with its bound operands."""
     context, op = binder.context, node.op
+    left, right = operand(context, node, left), operand(context, node, right)
     if registered := extension_operators.overload(op, (left.type, right.type), context.names.extensions):
         call = operators.call_of(context, node, registered, (left, right))
         return field_domains.checked(context.dictionary, call) if registered.function.types_too else call

@@ -56,6 +56,8 @@ class _Writer:
     def rewrite(self, node: syntax.Node) -> None:
         """Rewrite a node, after the nodes below it."""
         match node:
+            case syntax.Operator(in_catalog=True) | syntax.Quantified(in_catalog=True):
+                pass
             case syntax.Operator():
                 self._binary(node, node.op)
             case syntax.IsDistinct(is_symbol=True):

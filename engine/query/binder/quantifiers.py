@@ -29,7 +29,11 @@ def bind(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
     """Any operator with ANY or ALL."""
     if isinstance(node.right, syntax.Query):
         return _of_query(binder, node, node.right)
-    return _of_items(binder, node, binder.bind(node.left), binder.bind(node.right))
+    return _of_items(binder, node, _left(binder, node), binder.bind(node.right))
+
+
+def _left(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
+    return operator_calls.operand(binder.context, node, binder.bind(node.left))
 
 
 def _of_items(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
@@ -41,18 +45,18 @@ def _of_items(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
 def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Query) -> Expr:
     context, op = binder.context, operators.COMPARISONS.get(node.op)
     if node.op in texts.MATCH_OPERATORS:
-        return _of_items(binder, node, binder.bind(node.left), structures.array_of_query(binder, query))
+        return _of_items(binder, node, _left(binder, node), structures.array_of_query(binder, query))
     if rows.is_row(node.left) and (node.op, node.is_all) in (("=", False), ("<>", True)):
         found = binder.in_query(node, node.left, query)
         return Not(BOOLEAN, found.nullable, found) if node.is_all else found
     plan = binder.query(query)
     if op is not None and not rows.is_row(node.left):
         binder.one_column(plan, query)
-        (arg,), plan = comparable_with_query(context, node, op, [binder.bind(node.left)], plan)
+        (arg,), plan = comparable_with_query(context, node, op, [_left(binder, node)], plan)
         return Quantified(BOOLEAN, True, op, arg, plan, node.is_all)
     plan, rel = settle(context, plan), context.new_rel()
     right: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(output_columns(plan))]
-    left = [binder.bind(node.left)] if op is None else rows.values(binder, node.left, None)
+    left = [_left(binder, node)] if op is None else rows.values(binder, node.left, None)
     if len(left) != len(right):
         message = f"subquery has too {'many' if len(right) > len(left) else 'few'} columns"
         raise context.error(node, message, sqlstate.SYNTAX_ERROR)

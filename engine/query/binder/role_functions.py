@@ -9,7 +9,7 @@ from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey
+from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey, language_key
 from exdbsql.schema.model.search_path import Names, split_identifiers
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import NAME
@@ -21,7 +21,7 @@ CURRENT_USER: Final = Call(NAME, False, "current_user", "txn.given_values.curren
 _SESSION_USER: Final = Call(NAME, False, "session_user", "txn.given_values.session_user", ())
 
 INQUIRIES: Final = {
-    f"has_{kind}_privilege": kind for kind in ("table", "sequence", "schema", "database", "function")
+    f"has_{kind}_privilege": kind for kind in ("table", "sequence", "schema", "database", "function", "language")
 } | {
     "pg_has_role": "role",
     "has_column_privilege": "table",
@@ -91,6 +91,11 @@ class PrivilegeInquiry:
         if self._kind == "database":
             known = self._dictionary.databases
             return ObjectKey("database", next((one for one in known if target in (one, oids.database_oid(one))), ""))
+        if self._kind == "language":
+            name = next((one for one, (oid, _) in oids.LANGUAGES.items() if target in (one, oid)), None)
+            if name is None and isinstance(target, str):
+                raise ProgrammingError(f'language "{target}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+            return None if name is None else language_key(self._names.path.database, name)
         if self._kind == "schema":
             name = next(
                 (one for one in (*oids.NAMESPACES, *self._names.schemas) if target in (one, oids.namespace_oid(one))),

@@ -58,16 +58,17 @@ def _state_machine(
     options, rel = routine.aggregation, binder.context.new_rel()
     assert options is not None
     row: list[Expr] = [Column(kind, True, rel, at, "value") for at, kind in enumerate((state_type, *types))]
-    step, is_strict = applied(binder, options.transition, row)
+    owner = binder.context.dictionary.access.acl(routine.key).owner
+    step, is_strict = applied(binder, options.transition, row, owner)
     step = operators.assigned(binder.context, None, step, state_type, "state")
     extra = [null(kind) for kind in types if options.final_extra]
-    final = row[0] if options.final is None else applied(binder, options.final, [row[0], *extra])[0]
+    final = row[0] if options.final is None else applied(binder, options.final, [row[0], *extra], owner)[0]
     initial = None if options.initial is None else state_type.parse(options.initial)
     return StateMachine(rel, len(types), initial, step, is_strict, final)
 
 
-def applied(binder: ExpressionBinder, name: str, args: Sequence[Expr]) -> tuple[Expr, bool]:
-    """The call of a function by its stored name, and whether that function is strict."""
+def applied(binder: ExpressionBinder, name: str, args: Sequence[Expr], owner: str = "") -> tuple[Expr, bool]:
+    """The call of a function by its stored name, and whether that function is strict. `owner` needs EXECUTE."""
     context = copy(binder.context)
     context.use_stored_names()
     routines = context.names.routines((name,))
@@ -88,5 +89,9 @@ def applied(binder: ExpressionBinder, name: str, args: Sequence[Expr]) -> tuple[
         error.position = error.statement = None
         raise
     if (routine := context.called.get(node)) is not None:
+        needed = (one._replace(role=owner) if one.key == routine.key else one for one in context.requirements)
+        binder.context.requirements.extend(needed)
+        if isinstance(value, Call) and value.routine is not None and value.routine.routine is routine:
+            value = replace(value, routine=value.routine._replace(is_support=True))
         return value, routine.is_strict
     return value, operator is not None or (isinstance(value, Call) and value.strict)

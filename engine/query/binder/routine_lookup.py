@@ -98,7 +98,7 @@ def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterat
     for folder, types, is_variadic in _built_in_signatures(bare_name(node.name)):
         if folder is not None and not context.names.reaches(folder, node.schema):
             continue
-        own = rank if folder is None or folder.version is None else len(searched)  # A routine hides an extension's.
+        own = rank if folder is None or folder.version is None else _extension_rank(context.names, folder, node.schema)
         if is_variadic and count >= len(types):
             yield Candidate(None, own, (*types, *types[-1:] * (count - len(types))), (), True)
         elif count == len(types):
@@ -106,6 +106,14 @@ def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterat
     for function in context.functions.get(node.name, ()):
         if len(function.args) == count:
             yield Candidate(None, -1, tuple(kind for kind in function.args if isinstance(kind, SqlType)))
+
+
+def _extension_rank(names: Names, folder: Manifest, qualifier: str | None) -> float:
+    """An extension's function comes after the routines of its own schema, and after one that a stored text names."""
+    schema = names.extensions[folder.name]
+    if qualifier is not None or names.path.is_stored:
+        return len(names.searched) + 1
+    return names.searched.index(schema) + 0.5 if schema in names.searched else -1
 
 
 @cache

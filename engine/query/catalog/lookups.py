@@ -278,7 +278,7 @@ class Lookups:
     def pg_table_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a relation."""
         if name := self._relation(oid):
-            return self._source.schema(name) == "pg_temp" or self._names.is_visible(name)
+            return self._names.is_visible(name)
         return oid in oids.CATALOGS.values() or None
 
     def pg_type_is_visible(self, oid: int) -> bool | None:

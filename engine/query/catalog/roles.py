@@ -17,10 +17,18 @@ _LETTERS: Final = {
     "INSERT": "a", "SELECT": "r", "UPDATE": "w", "DELETE": "d", "TRUNCATE": "D", "REFERENCES": "x", "TRIGGER": "t",
     "EXECUTE": "X", "USAGE": "U", "CREATE": "C", "TEMPORARY": "T", "CONNECT": "c",
 }  # fmt: skip
-_KINDS: Final = {"r": "table", "s": "sequence", "T": "type", "n": "schema", "d": "database", "f": "function"}
+_KINDS: Final = {
+    "r": "table",
+    "s": "sequence",
+    "T": "type",
+    "n": "schema",
+    "d": "database",
+    "f": "function",
+    "l": "language",
+}
 _DEFAULT_KINDS: Final = {"table": "r", "sequence": "S", "function": "f", "type": "T", "schema": "n"}
 _WITHOUT_GRANTS: Final = {
-    "l": ("U", "U"), "F": ("", "U"), "S": ("", "U"), "t": ("", "C"), "L": ("", "rw"), "p": ("", "sA"),
+    "F": ("", "U"), "S": ("", "U"), "t": ("", "C"), "L": ("", "rw"), "p": ("", "sA"),
 }  # fmt: skip
 """For the kinds of object that GRANT does not know: the letters of PUBLIC and of the owner."""
 _HIDDEN: Final = "********"

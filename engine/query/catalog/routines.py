@@ -10,6 +10,7 @@ from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
 from exdbsql.engine.query.functions.described import COMPARISONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
+from exdbsql.schema.model.access import language_key
 
 _MODES: Final = {"in": "i", "out": "o", "inout": "b", "variadic": "v", "table": "t"}
 _MODIFICATIONS: Final = {"read_only": "r", "shareable": "s", "read_write": "w"}
@@ -113,7 +114,8 @@ def _languages(source: CatalogSource) -> Rows:
     functions = {one.name: oid for oid, one in REGISTRY.signatures.items()}
     for name, (oid, _) in LANGUAGES.items():
         handlers = (functions.get(f"{name}_{role}", 0) for role in ("call_handler", "inline_handler", "validator"))
-        yield oid, name, OWNER, name == "plpgsql", name.endswith("sql"), *handlers, None
+        acl = roles.acl_items(source.access, language_key(source.names.path.database, name))
+        yield oid, name, OWNER, name == "plpgsql", name.endswith("sql"), *handlers, acl
 
 
 RELATIONS: Final = {

@@ -40,7 +40,10 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "acldefault": (((TEXT, OID),), array_of(TEXT)),
     "pg_relation_size": ((*_RELATION, (TEXT, TEXT), (OID, TEXT)), BIGINT),
     **{f"pg_{of}_size": (_RELATION, BIGINT) for of in ("table", "total_relation", "database")},
-    **{f"has_{of}_privilege": (_PRIVILEGE, BOOLEAN) for of in ("table", "sequence", "schema", "database", "function")},
+    **{
+        f"has_{of}_privilege": (_PRIVILEGE, BOOLEAN)
+        for of in ("table", "sequence", "schema", "database", "function", "language")
+    },
     "pg_has_role": (_PRIVILEGE, BOOLEAN),
     "has_any_column_privilege": (_PRIVILEGE, BOOLEAN),
     "has_column_privilege": (tuple((*a[:2], column, TEXT) for a in _PRIVILEGE for column in (TEXT, INTEGER)), BOOLEAN),

@@ -34,7 +34,8 @@ class Callee:
             function = self._without_session or self._compile_isolated(self._dictionary, self._call)
             self._without_session = function
         else:
-            if (user := txn.given_values.current_user) != SUPERUSER:  # Plans do not list the calls of definitions.
+            user = txn.given_values.current_user
+            if user != SUPERUSER and not self._call.is_support:  # Plans do not list the calls of definitions.
                 txn.dictionary.access.require(user, self._call.routine.key, "EXECUTE")
             function = host.function(self._current(txn.dictionary))
         found[0] = function

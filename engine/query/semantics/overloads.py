@@ -32,7 +32,7 @@ class Candidate(NamedTuple):
     """
 
     routine: Routine | None
-    rank: int
+    rank: float
     types: tuple[SqlType, ...]
     positions: tuple[int, ...] = ()
     is_expanded: bool = False

@@ -29,7 +29,8 @@ class NameStates:
         """The state of a name."""
         if (state := self._states.get(name)) is None:
             routines = self.definitions.dictionary.routines.get(name)
-            state = self._states[name] = _state(self.definitions, self.names, name), routines
+            owners = [self.definitions.dictionary.access.acl(one.key).owner for one in routines or ()]
+            state = self._states[name] = _state(self.definitions, self.names, name), routines, owners
         return state
 
     def with_references(self, name: str) -> set[str]:

@@ -14,6 +14,7 @@ from exdbsql.engine.txn.routine_host import TriggerFunction
 from exdbsql.engine.txn.triggers import deferred
 from exdbsql.engine.txn.triggers.relations import CompiledTrigger, EventTriggers
 from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.model.access import denied
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
@@ -86,6 +87,8 @@ def _fire(events: Events, rows: Sequence[RowEvent], txn: "Transaction") -> None:
         for _, old, new, triggers in rows:
             for trigger in every if triggers is None else triggers:
                 if trigger.call.trigger.is_deferrable and txn.deferral.defers(trigger.call.trigger):
+                    if (settings := txn.given_values.settings) is not None and settings.is_restricted:
+                        raise denied("cannot fire deferred trigger within security-restricted operation")
                     deferred.defer(txn, [(trigger, old, new)])
                 else:
                     (functions.get(trigger) or transition.function(txn, trigger))(txn, old, new)

@@ -77,6 +77,10 @@ class SessionFunction:
         """Apply the SET clauses during a call. A SET without LOCAL in the routine outlasts it."""
         settings = self._host.session.settings
         before, names = settings.values, {name for name, _ in self.routine.settings}
+        if "session_authorization" in names:
+            names.add("role")
+        if "role" in names:  # A replay has its own copy of the roles.
+            self._host.use_block(txn)
         copy = txn.given_values.settings if txn.former is not None else None  # which a replayed statement reads
         copied = {name: copy.get(name) for name in names} if copy else {}
         try:

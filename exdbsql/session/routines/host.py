@@ -34,6 +34,7 @@ from exdbsql.schema.errors import (
     OperationalError,
     ProgrammingError,
 )
+from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types.sql_types import SqlType
@@ -125,6 +126,8 @@ class SessionHost:
 
     def do(self, txn: Transaction, body: str) -> None:
         """Run the block of a DO."""
+        given = txn.given_values
+        txn.below.access.require(given.current_user, language_key(given.path.database, "plpgsql"), "USAGE")
         self._in_root(txn, partial(self._do, body))
 
     def _do(self, body: str, txn: Transaction) -> None:

@@ -13,6 +13,7 @@ from exdbsql.commands.control import (
     CreateTableAs,
     Discard,
     Exchange,
+    Listen,
     Notify,
     Release,
     Rollback,
@@ -23,8 +24,9 @@ from exdbsql.commands.control import (
     Truncate,
 )
 from exdbsql.commands.copy.statement import Copy
-from exdbsql.commands.declared_cursors import Fetch
+from exdbsql.commands.declared_cursors import Close, Declare, Fetch
 from exdbsql.commands.no_effect import NoEffect
+from exdbsql.commands.prepared import Deallocate, Prepare
 from exdbsql.commands.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Shape
@@ -35,6 +37,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, OperationalError
+from exdbsql.schema.model.access import denied
 from exdbsql.schema.model.ddl_statements import CreateDatabase, DropDatabase
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import TEXT
@@ -133,12 +136,20 @@ class NestedUtility:
             parameters = self._query.with_tables(values)
             statement = replace(cast(CreateTableAs, created), planned=self._query.plan(), parameters=parameters)
         _refuse_outside_block(statement, self.tag)
+        if session.settings.is_restricted and _changes_session(statement):
+            raise denied(f"cannot execute {self.tag} within security-restricted operation")
         active = {name: session.tables.get(name) for name in host.stack.active_tables()}
         if isinstance(statement, Truncate):
             _refuse_in_use(self.tag, [name for name in statement.tables if name in active])
         answer = run_utility(session, host.database, statement)
         _refuse_in_use(answer[0].kind, [name for name in active if session.tables.get(name) is not active[name]])
         return answer
+
+
+def _changes_session(statement: Control | DdlText) -> bool:
+    """Whether a statement changes state that the session's own role would use later."""
+    is_held = isinstance(statement, Declare) and statement.hold
+    return is_held or isinstance(statement, (Prepare, Deallocate, Close, Discard, Listen))
 
 
 def _refuse_outside_block(statement: Control | DdlText, tag: str) -> None:

@@ -107,7 +107,7 @@ def test_read_committed_repeats_a_statement_with_its_own_settings(auto, connect)
     assert one(auto, "SELECT owner FROM cup") == "xab"
 
 
-def test_unknown_roles_give_a_notice(auto):
+def test_unknown_roles_give_a_warning(auto):
     auto.execute("SET client_min_messages = warning")
     for sql in [
         "ALTER TABLE ONLY public.cup OWNER TO app",
@@ -120,9 +120,9 @@ def test_unknown_roles_give_a_notice(auto):
         "SET ROLE app",
     ]:
         auto.execute(sql)
-        assert auto.take_notices() == ['NOTICE: role "app" does not exist, skipping']
+        assert auto.take_notices() == ['WARNING: role "app" does not exist, skipping']
     auto.execute("GRANT SELECT(id),UPDATE(id) ON TABLE public.cup TO PUBLIC")
-    assert auto.take_notices() == ["NOTICE: privileges on columns are not supported, skipping"]
+    assert auto.take_notices() == ["WARNING: privileges on columns are not supported, skipping"]
     auto.execute("SET client_min_messages = error")
     auto.execute("GRANT a TO b")
     auto.execute("COMMIT")

@@ -3,6 +3,7 @@
 import pytest
 
 from exdbsql.common.cancellation import StatementCancelled
+from exdbsql.schema.base.stored_names import stored_name
 from exdbsql.schema.errors import Error
 
 
@@ -205,3 +206,54 @@ def test_a_name_in_public_never_means_a_temporary_relation(admin, statement):
     admin.run("CREATE TEMP SEQUENCE brief")
     assert error_of(admin, statement.format("brief"))[0] == "42P01"
     assert rows(admin, "SELECT to_regclass('public.brief')") == [(None,)]
+
+
+def test_a_new_role_does_not_inherit_the_temporary_objects_of_its_name(admin, bob):
+    admin.run("CREATE ROLE crew ROLE bob")
+    bob.run("SET ROLE crew")
+    bob.run(
+        "CREATE FUNCTION pg_temp.promote() RETURNS void SECURITY DEFINER LANGUAGE sql AS 'ALTER ROLE bob SUPERUSER'"
+    )
+    bob.run("CREATE TEMP TABLE own (a int)")
+    bob.run("RESET ROLE")
+    admin.run("DROP ROLE crew")
+    admin.run("CREATE ROLE crew SUPERUSER")
+    assert error_of(bob, "SELECT pg_temp.promote()")[0] == "42704"
+    assert rows(bob, "SELECT relowner FROM pg_class WHERE relname = 'own'") == [(0,)]
+
+
+def test_a_stored_name_needs_usage_on_its_schema(admin, ann):
+    admin.run("CREATE SCHEMA vault")
+    admin.run("CREATE FUNCTION vault.code() RETURNS int RETURN 7")
+    for start in ("", "CREATE VIEW leak AS "):
+        assert error_of(ann, f'{start}SELECT "{stored_name("", "vault", "code")}"() AS a')[0] == "42501"
+
+
+def test_the_privileges_on_a_language_follow_their_database(database, admin):
+    def may_use(name):
+        with database.connect(name) as con:
+            return con.execute("SELECT has_language_privilege('ann', 'sql', 'USAGE')").fetchone()[0]
+
+    admin.run("CREATE DATABASE one")
+    with database.connect("one") as con:
+        con.execute("REVOKE USAGE ON LANGUAGE sql FROM PUBLIC")
+        con.commit()
+    con.close()
+    admin.run("ALTER DATABASE one RENAME TO two")
+    admin.run("CREATE DATABASE one")
+    assert (may_use("one"), may_use("two")) == (True, False)
+    admin.run("DROP DATABASE two WITH (FORCE)")
+    admin.run("CREATE DATABASE two")
+    assert may_use("two")
+
+
+def test_what_has_no_effect_gives_a_warning(admin):
+    admin.run("SET check_function_bodies = off")
+    for sql in (
+        "REVOKE ALL ON SCHEMA public FROM postgres",
+        "REVOKE CONNECT ON DATABASE elsewhere FROM PUBLIC",
+        "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",
+        "ALTER DEFAULT PRIVILEGES REVOKE USAGE ON TYPES FROM PUBLIC",
+        "CREATE DATABASE german ENCODING 'UTF-8' LOCALE 'de_DE'",
+    ):
+        assert [notice.partition(":")[0] for notice in admin.execute(sql).notices] == ["WARNING"], sql
