@@ -74,6 +74,17 @@ def test_an_archive_restores_in_parallel_over_itself(run, ours, tmp_path):
         assert dumped(run, restored) == dumped(run, ours)
 
 
+def test_a_materialized_view_of_a_volatile_function_is_restored(run, ours, theirs, tmp_path):
+    script = """CREATE FUNCTION twice(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN 2 * n; END';
+    CREATE MATERIALIZED VIEW doubled AS SELECT twice(4)"""
+    source = database(theirs, "volatile_view", script)
+    for name in ("volatile_view", "volatile_view_copy"):
+        run("pg_dump", "--format=custom", f"--file={tmp_path / name}", source)
+        source = database(ours, name)
+        run("pg_restore", "--exit-on-error", f"--dbname={source}", tmp_path / name)
+        assert run(*PSQL, source, "-Atc", "TABLE doubled").strip() == "8"
+
+
 def test_data_restores_without_firing_triggers(run, ours, theirs):
     data = run("pg_dump", "--data-only", "--disable-triggers", ours)
     copies = [database(one, "routines_data", run("pg_dump", "--schema-only", ours) + data) for one in (ours, theirs)]

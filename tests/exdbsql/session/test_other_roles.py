@@ -4,7 +4,7 @@ import pytest
 
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.schema.base.stored_names import stored_name
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, NotSupportedError
 
 
 @pytest.fixture
@@ -238,7 +238,6 @@ def test_the_privileges_on_a_language_follow_their_database(database, admin):
     with database.connect("one") as con:
         con.execute("REVOKE USAGE ON LANGUAGE sql FROM PUBLIC")
         con.commit()
-    con.close()
     admin.run("ALTER DATABASE one RENAME TO two")
     admin.run("CREATE DATABASE one")
     assert (may_use("one"), may_use("two")) == (True, False)
@@ -257,3 +256,13 @@ def test_what_has_no_effect_gives_a_warning(admin):
         "CREATE DATABASE german ENCODING 'UTF-8' LOCALE 'de_DE'",
     ):
         assert [notice.partition(":")[0] for notice in admin.execute(sql).notices] == ["WARNING"], sql
+
+
+def test_a_language_keeps_its_privileges_beside_older_nodes(database, admin, monkeypatch):
+    def refuse(level, feature):
+        raise NotSupportedError(f"{feature} needs feature level {level}")
+
+    monkeypatch.setattr(database, "require_level", refuse)
+    before = database.dictionary
+    (notice,) = admin.execute("REVOKE USAGE ON LANGUAGE sql FROM PUBLIC").notices
+    assert notice.startswith("WARNING") and database.dictionary is before
