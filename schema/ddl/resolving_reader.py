@@ -20,7 +20,7 @@ from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.references import Reference
 from exdbsql.schema.model.routine_lookup import matching, not_unique
-from exdbsql.schema.model.routines import RoutineName
+from exdbsql.schema.model.routines import Routine, RoutineName
 from exdbsql.schema.model.search_path import STORED_PATH, Names, missing_schema
 from exdbsql.schema.model.stored_calls import Call
 from exdbsql.schema.sqlstate import (
@@ -67,7 +67,9 @@ class ResolvingReader(TokenReader):
         """Replace the name in a call, so that it does not depend on the search path."""
         names, span = self._names, (offset + call.start, offset + call.end)
         known = names.dictionary.routines
-        if found := [one for one in names.routines(call.parts) if one.takes(call.arguments)]:
+        if found := [
+            one for one in names.routines(call.parts) if one.takes(call.arguments) and not self._is_hidden(one, call)
+        ]:
             if found[0].name != call.parts[-1] or len(call.parts) > 2:
                 self.replacements[span] = (call_name if len(call.parts) > 1 else quote_name)(found[0].name)
         elif installed := [one for one in listing("functions", call.parts[-1]) if one.name in names.extensions]:
@@ -86,6 +88,13 @@ class ResolvingReader(TokenReader):
             and (call.parts[0] in known or call.stored(names.path.database) in known)
         ):
             self.replacements[span] = f"pg_catalog.{quote_name(call.parts[0])}"
+
+    def _is_hidden(self, routine: Routine, call: Call) -> bool:
+        """Whether the path first reaches an extension's function with the signature of a routine."""
+        names, name, types = self._names, call.parts[-1], [one.type for one in routine.inputs]
+        folders = (one for one in listing("functions", name) if one.version and names.reaches(one, None))
+        schemas = (names.extensions[one.name] for one in folders if resolver().is_member(one, name, types))
+        return len(call.parts) == 1 and any(names.yields(routine.name, schema) for schema in schemas)
 
     def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
         """The stored name of a relation or type."""
