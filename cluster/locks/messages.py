@@ -31,7 +31,7 @@ GUARDED: Final = 5
 OUTCOME: Final = 6
 """From the server: a session number, a request number, the outcome and the commit index."""
 LOST: Final = 7
-"""From the server: a reclaimed lock that another session may have held meanwhile."""
+"""From the server: a reclaimed lock that another session may have held meanwhile, if the log does not say so."""
 
 # These messages need the feature level TABLE_LOCKS.
 ACQUIRE_ALL: Final = 8

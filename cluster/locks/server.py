@@ -97,6 +97,8 @@ class LockServer:
         """The times at which the absent nodes lose their locks."""
         self._reclaiming: dict[int, list[Message]] = {}
         """The connected nodes whose RECLAIM has yet to arrive, and their messages that precede it."""
+        self._fenced: set[int] = set()
+        """The nodes that learn of their revocation from the log. They must keep their locks if that entry is lost."""
         self._without_weak_locks: set[int] = set()
         self._deferred: list[tuple[int, Message]] = []
         self._announced: tuple[Space, ...] = ()
@@ -132,6 +134,8 @@ class LockServer:
         """Release the locks of an absent node. The caller has ended their epoch in the log."""
         advisory = [held for held in self.table.held() if held.owner[0] == node_id and held.space[0] == ADVISORY]
         self._end_absence(node_id)
+        if self._log.has_epochs():
+            self._fenced.add(node_id)
         with self.table.replacing_node(node_id):
             for held in advisory:
                 self.table.grant(LockRequest((-1, node_id), held.space, held.keys, held.mode, lease_s=LINGER_S))
@@ -150,7 +154,7 @@ class LockServer:
                 if is_in_time and (self._log.has_epochs() or not self.table.is_held_by_others(request)):
                     self.table.guard(request)
                     self.table.grant(request)
-                else:
+                elif node_id not in self._fenced:
                     self._send(node_id, (messages.LOST, messages.to_wire(request)))
             for message in preceding:
                 self.receive(node_id, message)
