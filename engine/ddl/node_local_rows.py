@@ -12,16 +12,17 @@ they have seen (R10).
 import hashlib
 from collections.abc import Collection, Iterable
 from contextlib import suppress
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild
 from exdbsql.engine.ddl.layouts import layout_after, mapping_between
 from exdbsql.engine.ddl.unrecorded_ddl import assumed_mapping, assumed_table
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import NODE_BITS, node_of
+from exdbsql.engine.mvcc.version_vectors import NODE_BITS, Dots, node_of
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
-from exdbsql.engine.txn.rebuilds import RowChange, changed_rows, rebuilt, same_key
+from exdbsql.engine.txn.rebuilds import RowChange, changed_rows, rebuilt, row_id_of_key, same_key
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.errors import Error
@@ -113,8 +114,22 @@ def _converted(store: TableStore, before: Dictionary, made: Dictionary, match: M
     checked = checked_indexes(made, table)
     has_stale_functions = not all(index.is_plain for index in checked) and before.types != made.types
     if match.change or needs_rebuild(old, table) or has_stale_functions or checked - checked_indexes(before, old):
-        return rebuilt(store, table, made, store.rows, version, match.change, may_fail=False)
+        anew = rebuilt(store, table, made, store.rows, version, match.change, may_fail=False)
+        if match.is_exact:
+            carry_dots(store, anew)
+        return anew
     return store
+
+
+def carry_dots(old: TableStore, store: TableStore) -> None:
+    """Keep the dots and tombstones of a table that has lost its primary key, so that unshipped changes still travel."""
+    if old.distributed is None or old.distributed is store.distributed:
+        return
+    has_row_ids = old.key_of is not None and store.key_of is None
+    keyed = [(row_id_of_key(key) if has_row_ids else key, dot) for key, dot in old.distributed.by_key.items()]
+    dots = store.distributed = Dots()
+    dots.record(sorted(keyed, key=itemgetter(1)))
+    dots.vector, dots.floor = dict(old.distributed.vector), dict(old.distributed.floor)
 
 
 def _discard_orphans(found: dict[int, Successor], stores: Collection[TableStore], made: Dictionary) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
 from exdbsql.engine.ddl.layouts import layouts_after
+from exdbsql.engine.ddl.node_local_rows import carry_dots
 from exdbsql.engine.ddl.stores import altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
@@ -87,6 +88,8 @@ def _alter(
         schema_change.indexes[old] = indexes
         return
     schema_change.stores[table.id] = store
+    if database.in_cluster and database.records_layouts:  # below feature level 3, all nodes reset the dots
+        carry_dots(old, store)
     row_change = None if change.mapping is None else change.mapping.row_change(old.definition, table)
     schema_change.rebuilt_tables[old] = store, row_change
 

@@ -6,7 +6,7 @@ from typing import Literal, NamedTuple
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 
-Fate = Literal["kept", "converted", "discarded"]
+Fate = Literal["kept", "converted", "discarded", "waiting"]
 """Kept and converted rows rest on the assumption that equal names mean the same columns and labels."""
 
 

@@ -169,7 +169,7 @@ def rekeyed(old: TableStore, store: TableStore, rows: Mapping[Key, Row], change:
         return dict(rows) if change is None else {key: change(row) for key, row in rows.items()}
     changed = list(rows.values()) if change is None else list(map(change, rows.values()))
     if store.key_of is None:
-        return dict(zip(map(_row_id_of_key, rows), changed, strict=True))
+        return dict(zip(map(row_id_of_key, rows), changed, strict=True))
     key_of = store.key_of
     made = {key_of(row): row for row in changed}  # a single call into C would keep the GIL
     if len(made) < len(changed):
@@ -182,7 +182,7 @@ def changed_rows(writes: Mapping[Key, Row | None], change: RowChange | None) -> 
     return {key: row if row is None or change is None else change(row) for key, row in writes.items()}
 
 
-def _row_id_of_key(key: Key) -> Key:
+def row_id_of_key(key: Key) -> Key:
     """The hidden row id of a row that had a primary key: a tuple, which no other row id is, and the same on every
     node.
     """

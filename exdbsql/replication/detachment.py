@@ -202,6 +202,11 @@ class KeptTables:
         for aside in list(self._kept):
             self._convert(aside)
 
+    def save(self) -> None:
+        """Save a copy of the waiting rows, because the node leaves before its replay has ended."""
+        for aside in self._kept:
+            self._report(aside.definitions, [DoubtfulRows(store, "waiting") for store in aside.tables if store.rows])
+
     def _restore_unchanged(self, aside: _SetAside) -> None:
         """Restore the tables that have their definitions and layouts again, as have the tables that they reference."""
         waiting = {old.name for old in aside.tables if not self._is_unchanged(old.definition, aside.definitions)}

@@ -35,6 +35,7 @@ _OUTCOMES: Final[dict[Fate, str]] = {
     "kept": "may have been altered while this node was away, but has the same columns",
     "converted": "was altered in an unknown way while this node was away, and its columns were matched by name",
     "discarded": "was altered or recreated while this node was away, and its rows cannot be converted",
+    "waiting": "gets its rows back only if this node attaches before it restarts",
 }
 
 
@@ -111,7 +112,7 @@ def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list
     if changing and folder is not None:
         path = write_script(folder, "rows", _script_of_doubtful(changing, definitions), "LOCAL and DISTRIBUTED tables")
     for store, fate, writes in doubtful:
-        where = "kept" if fate == "kept" else "lost" if path is None else f"saved in {path}"
+        where = "kept" if fate == "kept" else "not saved" if path is None else f"saved in {path}"
         name, count = without_prefixes(store.name) or store.definition.id, len(writes or store.rows)
         log.warning("table %s %s: %d original %s rows are %s", name, _OUTCOMES[fate], count, store.kind.value, where)
     return path

@@ -56,6 +56,10 @@ class InDoubtRecovery:
         """Whether node-local rows are waiting for their tables."""
         return bool(self._kept)
 
+    def save_kept_rows(self) -> None:
+        """Save those rows to a script."""
+        self._kept.save()
+
     def expect(self, token: bytes, prepared: PreparedCommit) -> None:
         """Register an in-doubt commit of an earlier incarnation."""
         self._prepared[token] = prepared

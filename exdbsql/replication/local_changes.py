@@ -71,13 +71,11 @@ def list_of(changes: Sequence[LocalChange]) -> str:
     return "\n".join(lines)
 
 
-def script_of(changes: Iterable[LocalChange], dictionary: Dictionary | None = None) -> Iterator[str]:
+def script_of(changes: Iterable[LocalChange], dictionary: Dictionary) -> Iterator[str]:
     """The statements of all changes, in an order in which they can run. They cause no further changes."""
     listed = list(changes)
     rows = [(change.store.definition, change.before, change.after) for change in listed]
-    return without_side_effects(
-        (listed[place].statement for place in replay_order(rows)), rows, dictionary or Dictionary()
-    )
+    return without_side_effects((listed[place].statement for place in replay_order(rows)), rows, dictionary)
 
 
 def literal(value: Any, kind: SqlType) -> str:

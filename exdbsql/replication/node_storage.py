@@ -79,6 +79,10 @@ class Joined(Protocol):
         """Whether node-local rows are waiting for their tables."""
         ...
 
+    def save_kept_rows(self) -> None:
+        """Save those rows to a script."""
+        ...
+
     def expect(self, token: bytes, prepared: PreparedCommit) -> None:
         """Register an in-doubt commit of an earlier incarnation."""
         ...
@@ -398,7 +402,7 @@ class NodeStorage:
             if (store := tables.get(table_id)) is not None and (before := store.rows.get(key)) != row
         ]
         if changes:
-            path = write_script(folder, "local changes", script_of(changes))
+            path = write_script(folder, "local changes", script_of(changes, self.engine.dictionary))
             self.joined()
         self._former_changes.clear()
         if path is not None:
@@ -558,6 +562,7 @@ class NodeStorage:
     def erase(self) -> None:
         """Switch to detached storage after the node is removed from the member list."""
         if not self.is_alone:
+            self._replication.save_kept_rows()  # the checkpoint replaces their only copy on disk
             self.has_detached_changes, self.is_alone = False, True
             self._checkpoints.write_whole(self._without_log)
             self._is_replaced = self._keeps_log = False

@@ -7,6 +7,7 @@ import pytest
 import exdbsql as exdb
 from exdbsql.schema.base.steps import run_steps
 
+from .. import real_nodes
 from .random_migrations import ROWS, SCHEMA, migrate, run, stored_rows
 
 
@@ -58,9 +59,9 @@ def cluster(nodes, log, tmp_path):
 
 
 SEEDS = [
-    *range(8),
-    *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(8, 32)),
-    *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(32, 300)),
+    *range(4),
+    *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(4, 24)),
+    *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(24, 300)),
 ]
 
 
@@ -99,7 +100,8 @@ def test_a_replay_does_not_apply_ddl_to_rows_that_were_written_after_it(cluster,
     assert cluster.away.execute("TABLE scratch").fetchall() == [(1, "later")]
 
 
-def test_an_exchange_does_not_bring_back_dropped_values(cluster):
+@pytest.mark.parametrize("more", ["", "; ALTER TABLE d DROP CONSTRAINT d_pkey"])
+def test_a_later_exchange_ships_converted_rows_and_tombstones(cluster, more):
     def ship():
         target = cluster.witness.engine.exchange
         shipments = list(cluster.absent.engine.exchange.read_changes(target.vectors(["d"])))
@@ -110,7 +112,7 @@ def test_an_exchange_does_not_bring_back_dropped_values(cluster):
     ship()
     cluster.leave()
     run(cluster.away, "INSERT INTO d VALUES (2, 'dropped'); DELETE FROM d WHERE id = 1")
-    run(cluster.origin, REPLACE_NOTE.format("d"))
+    run(cluster.origin, REPLACE_NOTE.format("d") + more)
     with pytest.raises(exdb.ConflictError):
         ship()
     cluster.come_back()
@@ -215,3 +217,14 @@ def test_rows_that_cannot_be_saved_stay(cluster):
     cluster.come_back()
     assert cluster.away.execute("TABLE scratch").fetchall() == []
     assert "'mine'" in cluster.saved()
+
+
+def test_a_durable_node_that_leaves_during_a_replay_saves_its_rows(tmp_path):
+    with real_nodes.nodes(tmp_path, is_disk=True) as made, made.connect(1) as con:
+        con.execute("INSERT INTO l VALUES (77)")
+        kept = made.databases[1].replication._kept
+        kept.bring_back = kept.convert_all = lambda *_: None  # the replay does not reach its end
+        kept.set_aside()
+        con.detach()
+    (saved,) = tmp_path.rglob("discarded-rows-*.sql")
+    assert "'77'" in saved.read_text()
