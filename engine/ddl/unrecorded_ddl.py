@@ -42,14 +42,16 @@ def assumed_mapping(before: Dictionary, old: Table, made: Dictionary, new: Table
     refuse_by_rows(widened, new, indexes, made.indexes_of(new.name))
     added = [column for column in new.columns if not old.has_column(column.name)]
     gone = {str(column.type) for column in old.columns if not new.has_column(column.name)}
-    kept = [old.column_index(name) for name in new.column_names if old.has_column(name)]
-    is_in_order = kept == sorted(kept) and list(new.columns[len(kept) :]) == added
-    if not (is_in_order and same_key(widened, new)) or any(str(column.type) in gone for column in added):
+    if not same_key(widened, new) or any(str(column.type) in gone for column in added):
         return None
-    types = zip(kept, new.column_types, strict=False)
-    sources = [Source(at, labels=None if old.columns[at].type == sql_type else {}) for at, sql_type in types]
-    values = ISO_ONLY.run(first_values, made, old, made, new) if added else ()
-    return RowMapping((*sources, *(Source(constant=value) for value in values)))
+    values = iter(ISO_ONLY.run(first_values, made, old, made, new) if added else ())
+
+    def source(column: Column) -> Source:
+        if not old.has_column(column.name):
+            return Source(constant=next(values))
+        return Source(old.column_index(column.name), labels=None if old.column(column.name).type == column.type else {})
+
+    return RowMapping(tuple(map(source, new.columns)))
 
 
 def _widened(column: Column, new: Table) -> Column:

@@ -139,12 +139,10 @@ class KeptTables:
 
     Attributes:
         save_folder: receives the rows that have no exact conversion. If None, they are only reported.
-        saved: the files written there.
     """
 
     def __init__(self, engine: Engine) -> None:
         self.save_folder: Path | None = None
-        self.saved: list[Path] = []
         self._engine = engine
         self._kept: list[_SetAside] = []  # the newest first; there are several if a replay starts again
         engine.on_doubtful_rows = self._report
@@ -242,8 +240,7 @@ class KeptTables:
         self._kept.remove(aside)
 
     def _report(self, definitions: Dictionary, doubtful: list[DoubtfulRows]) -> None:
-        if (path := report_doubtful(self.save_folder, definitions, doubtful)) is not None:
-            self.saved.append(path)
+        report_doubtful(self.save_folder, definitions, doubtful)
 
     def _move_commits(
         self, commits: Iterable[PreparedCommit], old: TableStore, store: TableStore, change: RowChange | None

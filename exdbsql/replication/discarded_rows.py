@@ -102,8 +102,8 @@ def save_replicated(engine: Engine, folder: Path) -> Path | None:
     return write_script(folder, "rows", script_of(rows, engine.dictionary)) if stores else None
 
 
-def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list[DoubtfulRows]) -> Path | None:
-    """Log node-local rows that have no exact conversion, and save those that change. Return the file, if any.
+def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list[DoubtfulRows]) -> None:
+    """Log node-local rows that have no exact conversion, and save those that change.
 
     Raises:
         OperationalError: the file cannot be written.
@@ -115,7 +115,6 @@ def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list
         where = "kept" if fate == "kept" else "not saved" if path is None else f"saved in {path}"
         name, count = without_prefixes(store.name) or store.definition.id, len(writes or store.rows)
         log.warning("table %s %s: %d original %s rows are %s", name, _OUTCOMES[fate], count, store.kind.value, where)
-    return path
 
 
 def _script_of_doubtful(doubtful: list[DoubtfulRows], definitions: Dictionary) -> Iterator[str]:

@@ -59,7 +59,7 @@ class SegmentFunctions:
             raise ProgrammingError(f'"{name}" is a view, not a table', sqlstate=states.WRONG_OBJECT_TYPE)
         store = self._database.engine.table(stored)
         self._session.require_privilege(store.definition, "SELECT")
-        if form not in (None, form_of(store)):
+        if form not in (None, form_of(store, self._database.engine.dictionary)):
             raise altered(stored)
         return store
 
@@ -85,7 +85,7 @@ class SegmentFunctions:
                 "cluster": node.cluster_state().cluster_id if node else 0,
                 "members": sorted(member.node_id for member in node.quorum_report().members) if node else [0],
                 "name": self._session.names.qualified(store.name),
-                "form": form_of(store),
+                "form": form_of(store, self._database.engine.dictionary),
                 "kind": store.kind.name,
                 "key": key.columns if key else (),
             }
