@@ -37,7 +37,7 @@ LEVEL_3_DDL: Final = 3
 """Definitions that a node of level 2 cannot read or applies differently."""
 
 STORED_INDEX_KEYS: Final = 3
-"""Entries and snapshots that carry the computed index keys of their rows."""
+"""Entries that carry the computed index keys of their rows, and snapshots with the recent ones."""
 
 LOCK_EPOCHS: Final = 3
 """Commits that name the epoch of their locks, and the entries that end epochs."""

@@ -7,7 +7,7 @@ the tables and publishes versions.
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, prepare_with_ddl
+from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, note_index_keys, prepare_with_ddl
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
@@ -16,6 +16,7 @@ from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.index_keys import CostlyKeys
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.serializable import (
@@ -70,8 +71,10 @@ class Database(EngineState):
 
     # Commits
 
-    def commit_locally(self, transaction: Transaction) -> None:
+    def commit_locally(self, transaction: Transaction, has_keys: bool = False) -> None:
         """Commit without the log. The caller ends a transaction that fails or has executed DDL.
+
+        `has_keys` says that costly indexes know the values of its rows.
 
         Raises:
             ConflictError, IntegrityError: as ``Transaction.commit`` says.
@@ -84,6 +87,11 @@ class Database(EngineState):
             self._prune_if_wanted()
             return
         by_table = transaction.by_table
+        for store in by_table:
+            if store.costly_indexes and not has_keys:
+                with CostlyKeys(commits.changes_of(transaction)):
+                    self.commit_locally(transaction, True)
+                return
         changes: Changes = []
         with self.commit_lock:
             version, position = self.head
@@ -158,21 +166,46 @@ class Database(EngineState):
         if announce is not None:
             announce(prepared)
         try:
-            with self.commit_lock:
-                if replicated and transaction.snapshot < self.state_replaced_at:
-                    raise constraints.replaced_state_conflict()
-                if isinstance(transaction, SerializableTransaction):
-                    check_reads(self, transaction)
-                    check_pending(self.pending_reads.values(), changes, prepared.local_reads, prepared)
-                commits.check_commit(changes, transaction, prepared, self.links, self.code, self.head[0])
-                self.check_growth(changes, transaction.bytes_bound)
-                if local:
-                    prepared.reserved_in = commits.reserve(local, prepared, self.links)
-                if prepared.local_reads:
-                    self.pending_reads[prepared] = prepared.local_reads
+            for store, _ in changes:
+                if store.functional_indexes:
+                    self._prepare_with_keys(transaction, prepared, changes, replicated)
+                    break
+            else:
+                with self.commit_lock:
+                    self._prepare(transaction, prepared, changes)
         finally:
             transaction.end()
         return prepared
+
+    def _prepare(self, transaction: Transaction, prepared: PreparedCommit, changes: Changes) -> None:
+        if prepared.write_set.tables and transaction.snapshot < self.state_replaced_at:
+            raise constraints.replaced_state_conflict()
+        if isinstance(transaction, SerializableTransaction):
+            check_reads(self, transaction)
+            check_pending(self.pending_reads.values(), changes, prepared.local_reads, prepared)
+        commits.check_commit(changes, transaction, prepared, self.links, self.code, self.head[0])
+        self.check_growth(changes, transaction.bytes_bound)
+        if prepared.local_changes:
+            prepared.reserved_in = commits.reserve(prepared.local_changes, prepared, self.links)
+        if prepared.local_reads:
+            self.pending_reads[prepared] = prepared.local_reads
+
+    def _prepare_with_keys(
+        self, transaction: Transaction, prepared: PreparedCommit, changes: Changes, replicated: Changes
+    ) -> None:
+        """Compute the keys of functional indexes outside the commit lock, and again if DDL changes the indexes."""
+        while True:
+            indexes = [store.functional_indexes for store, _ in changes]
+            costly = prepared.costly = CostlyKeys(changes)
+            for table, (store, writes) in zip(prepared.write_set.tables, replicated, strict=True):
+                table.keys = costly.for_entry(store, writes) if self.sends_keys and store.functional_indexes else None
+            with costly, self.commit_lock:
+                if indexes == [store.functional_indexes for store, _ in changes]:
+                    self._prepare(transaction, prepared, changes)
+                    for table in prepared.write_set.tables:
+                        if table.keys is not None:
+                            table.keys.position = self.head[1]
+                    return
 
     def abort_prepared(self, prepared: PreparedCommit) -> None:
         """Release the reservations of an aborted commit. Does nothing if its outcome was already applied."""
@@ -205,10 +238,20 @@ class Database(EngineState):
         Returns:
             None if it committed; else the error, a ConflictError or IntegrityError, which is the same on every node.
         """
-        with self.commit_lock:
-            self._require_later(position)
-            self.certification.advance(position)
-            outcome = self._certify_and_publish(position, origin_node, write_set, prepared)
+        costly = None if prepared is None else prepared.costly
+        for table in write_set.tables:
+            store = self.tables_by_id.get(table.table_id)
+            if store is not None and store.functional_indexes and store.shape == table.shape:
+                costly = costly or CostlyKeys()
+                costly.add(store, table.rows, table.keys)
+        if costly is None:
+            with self.commit_lock:
+                outcome = self._certify_and_publish(position, origin_node, write_set, prepared)
+        else:
+            with costly, self.commit_lock:
+                outcome = self._certify_and_publish(position, origin_node, write_set, prepared)
+                if outcome is None:
+                    note_index_keys(self, position, write_set)
         if self.prune_wanted:
             self.prune()
         return outcome
@@ -216,6 +259,8 @@ class Database(EngineState):
     def _certify_and_publish(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
     ) -> Error | None:
+        self._require_later(position)
+        self.certification.advance(position)
         proven = proven_changes(self, position, write_set, self.code)
         outcome = certify(self, position, write_set) if proven is None else None
         changes: Changes = []

@@ -147,11 +147,7 @@ class Builder:
         """
         source: Source = self._sources.get(index.store, index.store)
         build = (InvertedBuild if index.is_inverted else IndexBuild)(source, index, duplicate, may_fail=may_fail)
-        build = self._finished(
-            build, (index.is_primary, may_fail and index.is_computed, recipe), f"building index {index.name}"
-        )
-        index.adopt(build.entries, build.disposal)
-        index.gone = build.gone
+        self._finished(build, (index.is_primary, recipe), f"building index {index.name}").hand_over(index)
 
     def _finished(self, fresh: B, recipe: object, subject: str) -> B:
         """Return the finished build `fresh`, or an equivalent one."""

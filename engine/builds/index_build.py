@@ -5,6 +5,7 @@ from typing import Any
 
 from exdbsql.engine.builds.build import Build, Delta, Source
 from exdbsql.engine.builds.slices import sort_in_steps, time_slices, untracked_list
+from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.exclusion_index import SearchedEntries
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
@@ -26,6 +27,7 @@ class IndexBuild(Build):
         duplicate: returns the error for a value that several rows have in a unique index, or for a pair of values
             that an EXCLUDE constraint forbids. None accepts them.
         may_fail: whether an expression that fails for a row is an error. Otherwise the row stays outside.
+            A functional index then also accepts duplicates.
     """
 
     def __init__(
@@ -36,10 +38,27 @@ class IndexBuild(Build):
         self.gone: Gone = {}
         self._index = index
         self._duplicate = duplicate
-        self._value_of = index.verify if may_fail else index.value_of
+        self._may_fail = may_fail
         self._is_only_ordered = index.is_primary and index.width == 1  # the rows are its hash part
         self._noted_version = -1
         self.disposal = Disposal(self.entries, len(source.rows))
+
+    def continues_as(self, fresh: Build) -> bool:
+        """A build that has verified its rows can stand for one that need not."""
+        assert isinstance(fresh, IndexBuild)
+        if fresh._may_fail and not self._may_fail and self._index.is_computed:
+            return False
+        self._may_fail = fresh._may_fail
+        return True
+
+    def hand_over(self, index: Index) -> None:
+        """Give the result to an index with the same definition."""
+        index.adopt(self.entries, self.disposal)
+        index.gone = self.gone
+        if isinstance(index, ComputedIndex) and isinstance(self._index, ComputedIndex) and self._index.failure:
+            index.failure, index.is_usable = self._index.failure, False
+            index.warnings = self._index.warnings
+            index.warn_of_failure()
 
     def _first_pass(self, delta: Delta) -> Steps[None]:
         history = self._history(None)
@@ -74,7 +93,8 @@ class IndexBuild(Build):
             if self._is_only_ordered and not isinstance(entries, GroupedEntries):
                 entries.ordered.add_sorted(sorted_values(keys))
             else:
-                self._insert(self._pairs(keys, delta.new_rows[part], self._value_of))
+                value_of = self._index.verify if self._may_fail else self._index.stored_value_of
+                self._insert(self._pairs(keys, delta.new_rows[part], value_of))
             yield len(keys)
 
     def _insert(self, pairs: list[tuple[Any, Key]]) -> None:
@@ -83,12 +103,18 @@ class IndexBuild(Build):
         if self._index.unique and len(entries.buckets) - before < len(pairs):
             self._refuse_duplicates(pairs)
         if isinstance(entries, SearchedEntries) and self._duplicate and (clash := entries.first_clash(pairs)):
-            raise self._duplicate(clash)
+            self._refuse(self._duplicate(clash))
 
     def _refuse_duplicates(self, pairs: Iterable[tuple[Any, Key]]) -> None:
         for value, _ in pairs:
             if self._duplicate and not self._index.is_null(value) and type(self.entries.buckets.get(value)) is dict:
-                raise self._duplicate(value)
+                self._refuse(self._duplicate(value))
+
+    def _refuse(self, error: Error) -> None:
+        index = self._index
+        if self._may_fail or not (isinstance(index, ComputedIndex) and index.is_functional):
+            raise error
+        index.warn_of_conflicts()
 
     def _remove(self, delta: Delta) -> Steps[None]:
         entries = self.entries

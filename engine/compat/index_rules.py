@@ -15,7 +15,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
-from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -43,10 +43,10 @@ class OldIndexRules:
     level: int
     rules: Overrides
 
-    def violation(self, store: TableStore, writes: Mapping[Key, Row | None]) -> Error | None:
+    def violation(self, store: TableStore, writes: Mapping[Key, Row | None], indexes: Iterable[Index]) -> Error | None:
         """Like `constraints.newest_violation`. The caller holds the commit lock."""
         try:
-            for index in store.checked_indexes:
+            for index in indexes:
                 if isinstance(index, ComputedIndex) and not isinstance(index, ExclusionIndex):
                     self._check(index, writes)
                 elif (violation := constraints.index_violation(store, index, writes)) is not None:

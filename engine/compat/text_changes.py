@@ -114,6 +114,7 @@ class _Run:
             )
         has_functions = isinstance(statement, AlterType | NamespaceStatement) and not all(i.is_plain for i in indexes)
         is_changed, is_written = needs_rebuild(old, table) or has_functions, table.id in self.written
+        may_fail = self.in_log and not rows_differ
         if not is_written and store is database.tables_by_id.get(table.id) and only_validates(statement):
             check = row_change(statement, before, old, made, table)
             for row in store.rows.values():
@@ -125,12 +126,12 @@ class _Run:
             rows = not_written(store, self.written.get(table.id, ()) if same_key(old, table) else ())
             if (rows or rows_differ) and (own_values or volatile_column(statement, made, table) is not None):
                 raise refuse_computed_values(table) if rows_differ else rows_without_values(table.name)
-            anew = rebuilt(store, table, made, rows, database.head[0] + 1, change, may_fail=not rows_differ)
+            anew = rebuilt(store, table, made, rows, database.head[0] + 1, change, may_fail=may_fail)
             self.change.stores[table.id] = anew
             self.change.rebuilt_tables[store] = anew, change
         else:
             known = self.change.indexes.get(store)
-            self.change.indexes[store] = indexes_for(store, table, made, known, may_fail=not rows_differ)
+            self.change.indexes[store] = indexes_for(store, table, made, known, may_fail=may_fail)
 
     def check_references(self) -> None:
         """The rows of rebuilt and validated tables must fulfil their foreign keys."""

@@ -15,9 +15,11 @@ from functools import cache
 from typing import Final
 
 from exdbsql.engine.ddl.definitions import SchemaChange, finish_definitions, install_schema_change, with_new_triggers
-from exdbsql.engine.ddl.rehearsal import completing
+from exdbsql.engine.ddl.index_problems import review_table
+from exdbsql.engine.ddl.rehearsal import completing, verify_index_keys
 from exdbsql.engine.ddl.resolution import catch_up, resolve
 from exdbsql.engine.ddl.schema_change import check_references, prepare_schema_change
+from exdbsql.engine.ddl.stores import has_new_index_keys
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -28,8 +30,9 @@ from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.ddl_parts import without_parts
 from exdbsql.engine.txn.foreign_key_checks import links_to_recheck, with_rewritten_orphans
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
+from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
-from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.serializable import SerializableTransaction, check_pending, check_reads, local_part
 from exdbsql.engine.txn.serialized_read_set import certify_reads, serialize_reads
 from exdbsql.engine.txn.state import EngineState
@@ -38,6 +41,7 @@ from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
 
 _ROUNDS: Final = 3
@@ -73,15 +77,21 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         IntegrityError, DataError: what others committed meanwhile does not fit.
     """
     changes = commits.changes_of(transaction)
+    costly = CostlyKeys(changes)
+    keys = {store.definition.id: costly.for_entry(store, writes) for store, writes in changes if store.costly_indexes}
     for _ in range(_ROUNDS):
         catch_up(database, transaction, catalog)
-    with database.commit_lock:
+    with contextlib.ExitStack() as stack, database.commit_lock:
         resolved = resolve(database, transaction, catalog)
         _check_conflicts(database, transaction, catalog, changes, transaction)
         written = {store.definition.id: writes for store, writes in changes}
         with completing(transaction.builds) as builder:
-            schema_change = prepare_schema_change(database, resolved, written, builder=builder)
+            schema_change = prepare_schema_change(
+                database, resolved, written, builder=builder, verifies=has_new_index_keys
+            )
         placed = schema_change.placed(changes)
+        keys = {schema_change.ids.get(one, one): found for one, found in keys.items()}
+        stack.enter_context(costly.extended(placed, keys))
         check_references(
             database,
             schema_change,
@@ -101,7 +111,8 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
             is_written = redo is None or redo.definitions(resolved.to_bytes(), placed, dots)
             install_schema_change(database, schema_change)
             version = database.head[0]
-            database.publish(placed, database.head[1], dots, is_written=True)
+            with costly.extended(placed, keys):  # New tables have their indexes only now.
+                database.publish(placed, database.head[1], dots, is_written=True)
         except BaseException:
             if is_written:
                 _finish(database, schema_change, placed, dots, version)
@@ -200,6 +211,11 @@ def prepare_with_ddl(
     )
     write_set = write_set_of(replicated, transaction.position, guarded, waivers_of(transaction, REPLICATED))
     prepared = PreparedCommit(write_set, local, local_part(reads) or None, definitions)
+    prepared.costly = CostlyKeys(changes)
+    if database.sends_keys:
+        keys = verify_index_keys(database, transaction, resolved, replicated, prepared.costly)
+        for table in write_set.tables:
+            table.keys = keys.get(table.table_id)
     if announce is not None:
         announce(prepared)
     with database.commit_lock:
@@ -254,10 +270,12 @@ def apply_with_ddl(
         None if it committed; else the error, the same on every node.
     """
     try:
-        schema_change, rows = _certified(database, position, resolved, write_set)
+        schema_change, rows, rekeyed = _certified(database, position, resolved, write_set)
     except Error as error:
         abort_entry(database, position, prepared)
         return error
+    for table_id in rekeyed:
+        database.certification.claims.note_new_keys(position, table_id)
     triggered = with_new_triggers(database.dictionary, schema_change)
     install_schema_change(database, schema_change)
     replaced = (store for store, _ in schema_change.rebuilt_tables.values())
@@ -272,29 +290,48 @@ def apply_with_ddl(
 
 def _certified(
     database: EngineState, position: int, resolved: ResolvedDdl, write_set: WriteSet
-) -> tuple[SchemaChange, WriteSet]:
-    """The prepared change and the rows under their final table ids. Raises the error that aborts the entry."""
+) -> tuple[SchemaChange, WriteSet, list[int]]:
+    """The prepared change, the rows under their final table ids, and the ids of the tables with new index keys.
+
+    Raises the error that aborts the entry.
+    """
     if resolved.is_seed and database.applied_position:
         raise definitions_conflict()
     _check_validated_tables(database, position, resolved)
     certify_read_set(database, write_set)
-    with completing(database.rehearsals.pop(resolved.rehearsal, None)) as builder:
-        written = {one.table_id: one.rows for one in write_set.tables}
-        schema_change = prepare_schema_change(database, resolved, written, builder=builder)
-    ids, snapshot = schema_change.ids, write_set.snapshot_position
-    tables = tuple(TableWrites(ids.get(one.table_id, one.table_id), one.shape, one.rows) for one in write_set.tables)
-    written = {one.table_id: one.rows for one in tables}
-    waivers = with_rewritten_orphans(write_set.waivers, database.links, schema_change.rebuilt_tables, written)
-    rows = WriteSet(snapshot, tables, (), waivers)
+    snapshot, has_keys = write_set.snapshot_position, database.certification.claims.are_required
+    rekeyed: list[int] = []
 
     @cache
     def has_changed(table_id: int) -> bool:
         return snapshot < position - WINDOW or database.certification.has_changed(table_id, snapshot)
 
+    def verifies(old: TableStore, made: Dictionary, change: TableChange) -> bool:
+        """The origin has verified the rows of `resolved.position`, or below feature level 3 those of its snapshot."""
+        if not has_keys:
+            return has_changed(change.table_id)
+        if has_new_index_keys(old, made, change):
+            _check_unchanged(database, old, resolved)
+            rekeyed.append(change.table_id)
+        return False
+
+    with completing(database.rehearsals.pop(resolved.rehearsal, None)) as builder:
+        written = {one.table_id: one.rows for one in write_set.tables}
+        schema_change = prepare_schema_change(database, resolved, written, builder=builder, verifies=verifies)
+    ids = schema_change.ids
+    seed_keys = IndexKeys(0) if resolved.is_seed and has_keys else None  # No entry is concurrent with the first.
+    tables = tuple(
+        TableWrites(ids.get(one.table_id, one.table_id), one.shape, one.rows, one.keys or seed_keys)
+        for one in write_set.tables
+    )
+    written = {one.table_id: one.rows for one in tables}
+    waivers = with_rewritten_orphans(write_set.waivers, database.links, schema_change.rebuilt_tables, written)
+    rows = WriteSet(snapshot, tables, (), waivers)
+
     check_references(database, schema_change, resolved, written, has_changed, write_set.waivers)
     if tables or write_set.read_set:
         certify_rows(database, position, schema_change, rows, lambda store: has_changed(store.definition.id))
-    return schema_change, rows
+    return schema_change, rows, rekeyed
 
 
 def _check_validated_tables(database: EngineState, position: int, resolved: ResolvedDdl) -> None:
@@ -309,12 +346,17 @@ def _check_validated_tables(database: EngineState, position: int, resolved: Reso
             raise too_old(position, resolved.position)
         if store.touched.get(REWRITTEN, (0, 0))[0] > resolved.position:
             raise constraints.missing_table_conflict(store.name)
-        if change.is_validated and database.certification.has_changed(change.table_id, resolved.position):
-            raise ConflictError(
-                f"another transaction changed table {store.name} while its rows were being validated",
-                hint="Run the transaction again.",
-                table=store.name,
-            )
+        if change.is_validated:
+            _check_unchanged(database, store, resolved)
+
+
+def _check_unchanged(database: EngineState, store: TableStore, resolved: ResolvedDdl) -> None:
+    if database.certification.has_changed(store.definition.id, resolved.position):
+        raise ConflictError(
+            f"another transaction changed table {store.name} while its rows were being validated",
+            hint="Run the transaction again.",
+            table=store.name,
+        )
 
 
 def certify_read_set(database: EngineState, write_set: WriteSet) -> None:
@@ -339,7 +381,7 @@ def certify_rows(
     # again. Seed rows rely on this: they may be older than a NOT VALID foreign key.
     links = schema_change.links if database.applied_position else NO_LINKS
     links = links_to_recheck(links, written, database.tables_by_id, has_changed)
-    error = certify(_PreparedTables(stores, database.certification, links), position, rows)
+    error = certify(_PreparedTables(stores, database.certification, links), position, rows, has_ddl=True)
     if error is not None:
         raise error
 
@@ -358,7 +400,21 @@ def publish_entry(
     if prepared is not None:
         changes += schema_change.placed(prepared.local_changes) if prepared.is_open else []
         database.close_prepared(prepared)
-    database.publish(changes, position)
+    costly = (prepared and prepared.costly) or CostlyKeys()
+    for table in rows.tables:
+        costly.add(database.tables_by_id[table.table_id], table.rows, table.keys)
+    with costly:
+        database.publish(changes, position)
+        note_index_keys(database, position, rows)
+
+
+def note_index_keys(database: EngineState, position: int, rows: WriteSet) -> None:
+    """Record the claims of a published entry, and report its rows that do not fit this node's indexes."""
+    for table in rows.tables:
+        store = database.tables_by_id[table.table_id]
+        if table.keys is not None:
+            database.certification.claims.remember(position, store, table.keys)
+        review_table(database, store, table.rows.values())
 
 
 def abort_entry(database: EngineState, position: int, prepared: PreparedCommit | None) -> None:

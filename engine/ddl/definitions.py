@@ -238,6 +238,8 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
         indexes = schema_change.indexes.get(store)
         if indexes is not None:
             _adopt_indexes(database, store, indexes, version)
+        for index in store.functional_indexes:
+            index.created_at = index.created_at or database.head[1] + 1
         if store in schema_change.added:
             database.memory_used += store.size
         database.rebuilt_at = max(database.rebuilt_at, store.rebuilt_at)

@@ -11,7 +11,7 @@ from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
 from exdbsql.engine.ddl.layouts import layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
-from exdbsql.engine.ddl.stores import altered_store, indexes_for, new_store
+from exdbsql.engine.ddl.stores import Verifies, altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import Written, orphaned_values, validate_rows, violation_except
@@ -33,6 +33,7 @@ def prepare_schema_change(
     written: Written,
     needs_rows: Callable[[Table], bool] = lambda table: True,
     builder: Builder | None = None,
+    verifies: Verifies = lambda *_: False,
 ) -> SchemaChange:
     """Prepare resolved DDL for the current definitions and rows. The caller holds the commit lock.
 
@@ -42,6 +43,7 @@ def prepare_schema_change(
         written: the rows that the same commit changes, by table id.
         needs_rows: selects the tables to build. The others become empty, and the result must not be installed then.
         builder: supplies rows and index entries. By default they are built now.
+        verifies: selects the tables whose rows must fit their functional indexes.
 
     Raises:
         ConflictError: another transaction has changed the same definitions.
@@ -69,7 +71,7 @@ def prepare_schema_change(
             schema_change.stores[table_id] = rebuilt(old, table, made, {}, 0)
         else:
             change = changes.get(table_id) or TableChange(table_id)
-            _alter(database, schema_change, old, table, change, written, builder or Builder())
+            _alter(database, schema_change, old, table, change, written, builder or Builder(), verifies)
     schema_change.link(database)
     return schema_change
 
@@ -82,8 +84,11 @@ def _alter(
     change: TableChange,
     written: Written,
     builder: Builder,
+    verifies: Verifies,
 ) -> None:
-    store, indexes = altered_store(database, old, table, schema_change.made, change, written.get(table.id, ()), builder)
+    store, indexes = altered_store(
+        database, old, table, schema_change.made, change, written.get(table.id, ()), builder, verifies
+    )
     if store is old:
         schema_change.indexes[old] = indexes
         return

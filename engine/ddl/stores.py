@@ -1,6 +1,6 @@
 """Makes the tables and indexes that a schema change publishes, for the origin, the other nodes and recovery alike."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from typing import Protocol
 
@@ -8,6 +8,7 @@ from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.builds.table_build import Conversion
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.inverted_index import with_companions
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.table import TableStore
@@ -20,6 +21,23 @@ from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, IndexDef, Table
 from exdbsql.schema.types.codec import pack
+
+Verifies = Callable[[TableStore, Dictionary, TableChange], bool]
+"""Given a table, the new dictionary and the table's change: whether rows must fit its functional indexes."""
+
+
+def has_new_index_keys(old: TableStore, made: Dictionary, change: TableChange) -> bool:
+    """Whether a table gets a functional index, or new values for one."""
+    table = made.table_by_id(change.table_id)
+    sources = () if change.mapping is None else change.mapping.sources
+    new_values = {at for at, source in enumerate(sources) if source.is_computed or source.labels is not None}
+    return table is not None and any(
+        index.name not in old.indexes
+        or not _is(old.indexes[index.name], index)
+        or not new_values.isdisjoint(read_positions(table, index))
+        for index in made.indexes_of(table.name)
+        if is_functional(table, index)
+    )
 
 
 class StoreOwner(Protocol):
@@ -43,6 +61,7 @@ def altered_store(
     change: TableChange,
     written: Collection[Key],
     builder: Builder,
+    verifies: Verifies,
 ) -> tuple[TableStore, dict[str, Index]]:
     """Return `old` or the table that replaces it, and its indexes.
 
@@ -53,7 +72,8 @@ def altered_store(
         DataError: an index expression fails for a row.
         ProtocolError: a row has no computed values.
     """
-    may_fail = table.kind is REPLICATED or not database.in_cluster  # R2: other nodes have other rows
+    rows_differ = database.in_cluster and table.kind is not REPLICATED  # R2: other nodes have other rows
+    may_fail = not rows_differ and verifies(old, made, change)
     if change.is_kept:
         return old, indexes_for(old, table, made, may_fail=may_fail, builder=builder)
     store = new_store(database, table)

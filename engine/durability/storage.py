@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Self
 
 from exdbsql.engine.database import Database
+from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import image, load
 from exdbsql.engine.durability.progress import LOADING, REPLAYING, RecoveryProgress
@@ -34,6 +35,8 @@ def recover(engine: Database, log: WriteAheadLog, checkpoints: Checkpoints | Non
         checkpoints.follow(engine)
     Replay(engine).play_all(map(read, progress.follow(REPLAYING, log.records(), log_bytes)))
     engine.row_ids.follow(engine.tables.values())
+    with engine.commit_lock:
+        review_tables(engine)
     progress.finish()
     return str(schema)
 

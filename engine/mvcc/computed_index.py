@@ -1,27 +1,44 @@
 """Partial indexes and expression indexes.
 
-The index value is a compiled function of the row alone, so it is the same on every node (R2). The function returns
-`OUTSIDE` for a row that a partial index excludes. That value is never hashed, ordered or checked for uniqueness.
+The index value is a compiled function of the row. The function returns `OUTSIDE` for a row that a partial index
+excludes. That value is never hashed, ordered or checked for uniqueness.
+
+A *functional* index does more than compare columns and constants, so its values can depend on outside data
+(:mod:`exdbsql.schema.base.outside_data`). Its entries always have this process's values, which queries need. Rows that
+were accepted under other data can therefore share a unique value. A *costly* index is a functional one whose values
+are computed before the commit lock is taken (:mod:`exdbsql.engine.txn.index_keys`).
 
 An expression may fail (``1 / n``). `verify` raises the error at the end of a statement and before a commit. Publication
-must not fail, so `value_of` returns `OUTSIDE` instead. This affects only row versions older than the index.
+must not fail, so `value_of` returns `OUTSIDE` instead. An index that thus lacks a committed row is not *usable* for
+queries.
 """
 
+import logging
+import weakref
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
+from operator import is_not
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.keys import KeyPart
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, UniqueKey
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
+
+log = logging.getLogger("exdbsql.engine")
+
+Known = dict[int, tuple[Row, Any]]
+"""Rows and their index values, by the identity of the row."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,10 +48,14 @@ class IndexFunction:
     Attributes:
         value_of: returns a row's index value or `OUTSIDE`, or raises the expression's error.
         parts: the sort properties of each part of the value.
+        is_costly: whether `value_of` may take long.
+        may_read_zones: False if it cannot depend on time zone data.
     """
 
     value_of: Callable[[Row], Any]
     parts: tuple[KeyPart, ...]
+    is_costly: bool = False
+    may_read_zones: bool = True
 
 
 class ComputedIndex(Index):
@@ -44,14 +65,35 @@ class ComputedIndex(Index):
         bound: its expressions as the planner compares them with those of statements; None before it has asked for them.
         compile: compiles its definition again, with the overrides that are active then.
         variants: the state that :class:`~exdbsql.engine.txn.certification.IndexRules` keep for it.
+        inputs: the positions of the columns on which a value may depend.
+        is_constraint: whether it is unique or belongs to an EXCLUDE constraint.
+        known: the values that running commits have computed for a costly index.
+        created_at: the log position from which every origin has had the index, as far as this node knows.
+        failure: the last error of the expression for a committed row, or None.
+        warnings: the kinds of problem that have been reported.
     """
 
-    __slots__ = ("bound", "compile", "variants")
+    __slots__ = (
+        "bound",
+        "compile",
+        "created_at",
+        "failure",
+        "inputs",
+        "is_constraint",
+        "known",
+        "may_read_zones",
+        "variants",
+        "warnings",
+    )
 
     is_computed: ClassVar[bool] = True
 
     def __init__(self, store: "TableStore", definition: IndexDef, compile: Callable[[], IndexFunction]) -> None:
-        function = compile()
+        function, table = compile(), store.definition
+        self.known: dict[object, Known] = {}
+        functional = is_functional(table, definition)
+        costly = functional and function.is_costly
+        value_of = _remembering(function.value_of, self.known) if costly else function.value_of
         self._fill(
             store,
             definition.name,
@@ -60,10 +102,18 @@ class ComputedIndex(Index):
             definition.nulls_not_distinct,
             (),
             function.parts,
-            _without_errors(function.value_of),
+            _without_errors(value_of),
         )
         subject = f"the expression of index {definition.name}"
-        self.verify = with_known_errors(subject, function.value_of)
+        self.verify = with_known_errors(subject, value_of)
+        self.stored_value_of = _without_errors(value_of, weakref.ref(self))
+        self.is_functional, self.is_costly = functional, costly
+        self.is_constraint = definition.unique or definition.exclusion is not None
+        self.inputs = read_positions(table, definition)
+        self.may_read_zones = function.may_read_zones
+        self.created_at = 0
+        self.failure: Error | None = None
+        self.warnings: set[str] = set()
         self.where, self.method = definition.where, definition.method
         self.bound: Any = None
         self.finds_all = False
@@ -74,14 +124,64 @@ class ComputedIndex(Index):
         """Whether the value contains NULL or is `OUTSIDE`, and so equals no other value."""
         return value is OUTSIDE or super().is_null(value)
 
+    def inputs_differ(self, before: Row, after: Row) -> bool:
+        """Whether an update may change the value."""
+        return any(map(is_not, map(before.__getitem__, self.inputs), map(after.__getitem__, self.inputs)))
 
-def _without_errors(value_of: Callable[[Row], Any]) -> Callable[[Row], Any]:
+    def rivals(self, value: Any) -> list[Key]:
+        """Return the keys of the newest rows beside which no other row may have this value."""
+        return self.keys(value) if self.unique and not self.is_null(value) else []
+
+    def warn_of_conflicts(self) -> None:
+        """Report once that committed rows violate the constraint."""
+        self._warn("conflicts", "some rows have conflicting keys")
+
+    def warn_of_failure(self) -> bool:
+        """Report `failure` once. Return whether this call did."""
+        problem = "its expression fails for a row ({}), so queries do not use it"
+        return self.failure is not None and self._warn("failure", problem.format(self.failure))
+
+    def _warn(self, kind: str, problem: str) -> bool:
+        if kind in self.warnings:
+            return False
+        self.warnings.add(kind)
+        log.warning(
+            'index "%s" of table "%s": %s. The rows may have been written with other time zone, Unicode or stemmer '
+            "data. All rows are kept. Correct them, and run REINDEX.",
+            bare_name(self.name).rstrip("\0"),
+            bare_name(self.store.name),
+            problem,
+        )
+        return True
+
+
+def _remembering(value_of: Callable[[Row], Any], known: dict[object, Known]) -> Callable[[Row], Any]:
+    """Look for a value in `known` before computing it. The last result is kept too, because a write asks repeatedly."""
+    last: list[tuple[Row | None, Any]] = [(None, None)]
+
+    def remembered(row: Row) -> Any:
+        for values in list(known.values()):
+            if (found := values.get(id(row))) is not None:
+                return found[1]
+        if (found_last := last[0])[0] is not row:
+            found_last = last[0] = row, value_of(row)
+        return found_last[1]
+
+    return remembered
+
+
+def _without_errors(
+    value_of: Callable[[Row], Any], told: Callable[[], ComputedIndex | None] = lambda: None
+) -> Callable[[Row], Any]:
     def value_or_outside(row: Row) -> Any:
         try:
             return value_of(row)
         except (MemoryError, ImportError):  # says nothing about the row
             raise
-        except Exception:  # noqa: BLE001  # whatever an expression may raise; see the module
+        except Exception as problem:  # noqa: BLE001  # whatever an expression may raise; see the module
+            if (index := told()) is not None:
+                index.is_usable = False
+                index.failure = DataError(problem.message if isinstance(problem, Error) else str(problem))
             return OUTSIDE
 
     return value_or_outside

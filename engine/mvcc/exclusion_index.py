@@ -154,6 +154,10 @@ class ExclusionIndex(ComputedIndex):
         assert isinstance(entries, SearchedEntries)
         return [] if value is OUTSIDE else entries.conflicting(value)
 
+    def rivals(self, value: Any) -> list[Key]:
+        """Like `ComputedIndex.rivals`."""
+        return [key for _, key in self.conflicting(value)]
+
     def size(self) -> int:
         """Estimate the bytes of the entries."""
         return super().size() + _VALUE_BYTES * len(self.buckets)

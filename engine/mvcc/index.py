@@ -86,6 +86,8 @@ class Index:
         order: how its values are ordered.
         value_of: reads the value from a row; never fails.
         verify: the same, and raises the error of an expression that fails.
+        stored_value_of: like `value_of`, for a row that the index gains or loses. It records a failure.
+        is_functional, is_costly, is_usable: see :mod:`exdbsql.engine.mvcc.computed_index`.
         where: the condition of a partial index, or None.
         method: the declared one.
         finds_all: whether every row has an entry, under the values of its columns.
@@ -104,6 +106,9 @@ class Index:
         "entries",
         "finds_all",
         "gone",
+        "is_costly",
+        "is_functional",
+        "is_usable",
         "method",
         "name",
         "nulls_equal",
@@ -112,6 +117,7 @@ class Index:
         "sorted_part",
         "split",
         "store",
+        "stored_value_of",
         "unique",
         "value_of",
         "verify",
@@ -160,7 +166,9 @@ class Index:
         self.width = len(columns)
         self.order = KeyOrder(parts)
         self.value_of = value_of
-        self.verify = value_of
+        self.verify = self.stored_value_of = value_of
+        self.is_functional = self.is_costly = False
+        self.is_usable = True
         self.where: str | None = None
         self.method = "btree"
         self.finds_all = True
@@ -193,7 +201,7 @@ class Index:
 
     def pairs(self, keys: Iterable[Key], rows: Iterable[Row]) -> Iterator[tuple[Any, Key]]:
         """Iterate over (value, key) for those rows that the index holds."""
-        pairs = zip(map(self.value_of, rows), keys, strict=True)
+        pairs = zip(map(self.stored_value_of, rows), keys, strict=True)
         return (pair for pair in pairs if pair[0] is not OUTSIDE) if self.is_computed else pairs
 
     def entry_of(self, row: Row) -> Any:
@@ -277,7 +285,7 @@ class Index:
 
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """One row changed, appeared (`before` is None) or vanished (`after` is None)."""
-        value_of = self.value_of
+        value_of = self.stored_value_of
         new: Any = OUTSIDE if after is None else value_of(after)
         if before is not None and (old := value_of(before)) is not OUTSIDE:
             if old == new:
@@ -292,7 +300,7 @@ class Index:
         if self.is_computed or any(
             any(map(is_not, map(read, former), map(read, rows))) for read in map(itemgetter, self.positions)
         ):
-            changed = list(map(ne, map(self.value_of, former), map(self.value_of, rows)))
+            changed = list(map(ne, map(self.value_of, former), map(self.stored_value_of, rows)))
             for found, batch in zip(moves, (keys, former, rows), strict=True):
                 found.extend(compress(batch, changed))
 

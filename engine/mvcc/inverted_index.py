@@ -9,7 +9,6 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, 
 from dataclasses import replace
 from functools import partial
 from itertools import chain, compress, takewhile
-from operator import is_not
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 from exdbsql.engine.mvcc.built_in_classes import CLASSES
@@ -24,9 +23,7 @@ from exdbsql.engine.mvcc.postings import Postings
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import BUILT_IN_METHODS, ORDERED_METHODS, IndexDef, Table
-from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -59,7 +56,7 @@ class InvertedIndex(ComputedIndex):
         postings: the entries.
     """
 
-    __slots__ = ("_read", "classes", "postings")
+    __slots__ = ("classes", "postings")
 
     is_inverted: ClassVar[bool] = True
 
@@ -71,10 +68,7 @@ class InvertedIndex(ComputedIndex):
         classes: Sequence[OperatorClass],
     ) -> None:
         self.classes = classes
-        self._read = _read_positions(store.definition, definition)
         super().__init__(store, definition, compile)
-        if self.is_computed:
-            self.value_of, self.verify = _sharing_last_result(self.value_of, self.verify)
 
     def new_entries(self, *, is_ordered: bool) -> Any:
         """Return empty postings."""
@@ -102,14 +96,11 @@ class InvertedIndex(ComputedIndex):
         """Keep for older snapshots that `key` had another entry until `version`."""
         note_changed(self.former_values(), (key,), version)
 
-    def _differ(self, before: Row, after: Row) -> bool:
-        return any(map(is_not, map(before.__getitem__, self._read), map(after.__getitem__, self._read)))
-
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """Like `Index.replace`."""
-        if before is not None and after is not None and not self._differ(before, after):
+        if before is not None and after is not None and not self.inputs_differ(before, after):
             return
-        new = OUTSIDE if after is None else self.value_of(after)
+        new = OUTSIDE if after is None else self.stored_value_of(after)
         old = OUTSIDE if before is None else self.value_of(before)
         if old is not OUTSIDE:
             self.note_gone(old, key, version)
@@ -122,7 +113,7 @@ class InvertedIndex(ComputedIndex):
 
     def find_moves(self, keys: list[Key], former: list[Row], rows: list[Row], moves: Moves) -> None:
         """Append to `moves` those updated rows whose value may change."""
-        changed = list(map(self._differ, former, rows))
+        changed = list(map(self.inputs_differ, former, rows))
         for found, batch in zip(moves, (keys, former, rows), strict=True):
             found.extend(compress(batch, changed))
 
@@ -156,27 +147,6 @@ class InvertedColumnIndex(InvertedIndex):
     __slots__ = ()
 
     is_computed: ClassVar[bool] = False
-
-
-def _sharing_last_result(value_of: Callable[[Row], Any], verify: Callable[[Row], Any]) -> list[Callable[[Row], Any]]:
-    """A written row is verified twice and then indexed. Expressions such as ``to_tsvector`` are too slow for that."""
-    last: list[tuple[Row | None, Any]] = [(None, None)]
-
-    def remembering(function: Callable[[Row], Any], row: Row) -> Any:
-        known, value = last[0]
-        if known is not row and (value := function(row)) is not OUTSIDE:
-            last[0] = row, value
-        return value
-
-    return [partial(remembering, value_of), partial(remembering, verify)]
-
-
-def _read_positions(table: Table, definition: IndexDef) -> Sequence[int]:
-    """Return the columns on which the entry of a row may depend."""
-    texts = [text for text, _ in index_expressions(definition)]
-    names = {*filter(None, definition.column_names), *chain.from_iterable(map(referenced_columns, texts))}
-    may_read_row = any("*" in text or table.name in text for text in texts) or not all(map(table.has_column, names))
-    return range(len(table.columns)) if may_read_row else table.column_positions(sorted(names))
 
 
 def _inverted_class(declared: OperatorClass | None, kind: SqlType) -> OperatorClass | None:

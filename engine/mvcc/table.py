@@ -25,7 +25,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
-from exdbsql.engine.mvcc.computed_index import make_unique_index
+from exdbsql.engine.mvcc.computed_index import ComputedIndex, make_unique_index
 from exdbsql.engine.mvcc.disposal import LARGE, Disposal, Footprint
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
@@ -86,6 +86,7 @@ class TableStore:
         deferrable_keys: those of its unique keys and EXCLUDE constraints whose check may wait until the commit.
         checked_indexes: those that a row may be refused by: the unique ones, and those with expressions, which may
             fail.
+        functional_indexes, costly_indexes: see :mod:`exdbsql.engine.mvcc.computed_index`.
         retired: dropped indexes that a plan may still use.
         dropped: whether the table is gone.
         rebuilt_at: version at which it took the place of a table of other definitions; 0 for never. It has nothing for
@@ -111,6 +112,7 @@ class TableStore:
         "changed_at",
         "changes_from",
         "checked_indexes",
+        "costly_indexes",
         "credit",
         "deep",
         "deferrable_keys",
@@ -118,6 +120,7 @@ class TableStore:
         "distributed",
         "dropped",
         "exclusions",
+        "functional_indexes",
         "has_gone",
         "indexes",
         "journals",
@@ -184,6 +187,8 @@ class TableStore:
         self.indexes: dict[str, Index] = {key.name: make_unique_index(self, key) for key in definition.uniques}
         self.unique_indexes: tuple[Index, ...] = tuple(self.indexes.values())
         self.checked_indexes = self.unique_indexes
+        self.functional_indexes: tuple[ComputedIndex, ...] = ()
+        self.costly_indexes: tuple[ComputedIndex, ...] = ()
 
     def __repr__(self) -> str:
         return f"<table {self.name} ({self.kind.value}), {len(self.rows)} rows, changed at {self.changed_at}>"
@@ -306,7 +311,8 @@ class TableStore:
             growth -= self.size_of_rows(deleted)
             if len(deleted) > len(rows) + len(writes):
                 self.sharing.clear()
-        writes = self.sharing.writes(writes, next(iter(writes), None) in rows)
+        if not any(index.known for index in self.costly_indexes):  # These know a row by its identity.
+            writes = self.sharing.writes(writes, next(iter(writes), None) in rows)
         if len(writes) < MANY:
             untrack_each(writes.values())
         inserted = writes
@@ -481,6 +487,9 @@ class TableStore:
         self.has_gone = self.has_gone or any(index.gone for index in indexes.values())
         self.unique_indexes = tuple(index for index in indexes.values() if index.unique)
         self.checked_indexes = tuple(index for index in indexes.values() if index.unique or index.is_computed)
+        computed = [index for index in indexes.values() if isinstance(index, ComputedIndex)]
+        self.functional_indexes = tuple(index for index in computed if index.is_functional)
+        self.costly_indexes = tuple(index for index in computed if index.is_costly)
         self.exclusions = tuple(index for index in indexes.values() if isinstance(index, ExclusionIndex))
         self.deferrable_keys = self.find_deferrable_keys()
 

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.binder.index_matching import bound_index
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_column
+from exdbsql.engine.query.ir.call_costs import LINEAR_CALLS, QUICK_CALLS
 from exdbsql.engine.query.ir.expressions import (
     Accumulator,
     Call,
@@ -96,20 +97,6 @@ _EXPRESSIONS: Final = (
     ScalarSubquery,
     *(Accumulator, Fold, InArray, InSubquery, HasMatch, Quantified, RowSubquery),
 )
-_CALLS: Final = frozenset(
-    (
-        *("+", "-", "*", "/", "%", "||", "&", "|", "->", "->>", "cast", "greatest", "least", "nullif"),
-        *("abs", "ceil", "floor", "mod", "sign", "date_trunc", "date_part", "extract"),
-        *("lower", "upper", "length", "char_length", "concat", "left", "right", "substr", "md5"),
-    )
-)
-"""Operators and functions, by their SQL names, that take microseconds whatever they are given."""
-_LINEAR_CALLS: Final = _CALLS | {
-    *("LIKE", "ILIKE", "like_escape", "== ANY", "!= ALL", "@>", "<@", "&&", "#>", "#>>", "?", "?|", "?&", "subscript"),
-    *("timezone", "age", "make_interval", "round", "trunc", "sqrt", "btrim", "ltrim", "rtrim", "substring", "strpos"),
-    *("starts_with", "split_part", "cardinality", "array_length", "jsonb_typeof", "jsonb_array_length"),
-}
-"""Those whose time grows only with the size of their operands."""
 
 
 def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
@@ -164,7 +151,7 @@ def is_restartable(bound: BoundStatement) -> bool:
     """Whether a query has no effects, never blocks, and does a bounded amount of work between its yield points."""
     if bound.changes or bound.query is None:
         return False
-    calls = _LINEAR_CALLS
+    calls = LINEAR_CALLS
     for part in walk(bound.query):
         if isinstance(part, Plan):
             if not isinstance(part, _RESTARTABLE_PLANS) or (isinstance(part, Limit) and part.locks):
@@ -220,7 +207,7 @@ def _is_unique(dictionary: Dictionary, table: str, index: str) -> bool:
     return any(other.name == index and other.unique for other in dictionary.indexes_of(table))
 
 
-def _is_quick(parts: Any, sequences: Dictionary | None = None, calls: frozenset[str] = _CALLS) -> bool:
+def _is_quick(parts: Any, sequences: Dictionary | None = None, calls: frozenset[str] = QUICK_CALLS) -> bool:
     """Whether the expressions take little time. They may call nextval for the sequences of the given dictionary."""
     for part in walk(parts):
         if isinstance(part, Call):

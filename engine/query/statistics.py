@@ -86,7 +86,7 @@ class DatabaseStatistics:
             return found
         for definition in dictionary.indexes_of(name):
             index = store.indexes.get(definition.name)
-            if isinstance(index, ComputedIndex) and not index.is_inverted:
+            if isinstance(index, ComputedIndex) and index.is_usable and not index.is_inverted:
                 if index.bound is None:
                     index.bound = bound_index(dictionary.tables[name], definition, dictionary)
                 found.append((definition, index.bound))
@@ -97,7 +97,7 @@ class DatabaseStatistics:
         dictionary, found = self.database.dictionary, []
         for index in self.database.tables[name].indexes.values():
             is_searched = isinstance(index, ExclusionIndex) and index.comparison.overlaps or index.is_inverted
-            if is_searched and index.name.removesuffix(COMPANION) in dictionary.indexes:
+            if is_searched and index.is_usable and index.name.removesuffix(COMPANION) in dictionary.indexes:
                 assert isinstance(index, InvertedIndex | ExclusionIndex)
                 definition = IndexDef(index.name, name, index.definition, where=index.where)
                 if index.bound is None:

@@ -9,6 +9,7 @@ The history lets the new node certify like the others at once (R2). The chunks h
     ["memory", [[position, origin node, table id, keys], ...]]       any number, in order of positions
     ["sequences", [[id, next value], ...]]
     ["sequence versions", [[id, version, distance], ...]]            from feature level 2 on
+    ["claims", floor, [claim, ...]]                                  from feature level 3 on; any number, in order
     ["end", number of rows]
 
 Export uses a read-only transaction, so later entries can be applied meanwhile. A complete snapshot is installed as one
@@ -21,16 +22,18 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.certification import CertificationHistory, Remembered
+from exdbsql.engine.txn.claims import Claim, claim_from_wire
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
-from exdbsql.schema.types.codec import is_identical, pack, unpack
+from exdbsql.schema.types.codec import is_identical, pack, unpack, unpack_tuples
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
 from exdbsql.schema.types.column_decoding import unpack_chunk
 
@@ -40,6 +43,7 @@ if TYPE_CHECKING:
 FORMAT: Final = 1
 ROWS_PER_CHUNK: Final = 10_000
 """Bound where the caller gives none."""
+_CLAIMS_PER_CHUNK: Final = 50
 KEYS_PER_ROW: Final = 10
 """So many keys of certification's memory count as one row where a chunk is bounded by its rows."""
 
@@ -56,13 +60,14 @@ def export_replicated(
     with database.commit_lock:
         transaction = database.begin(read_only=True)
         memory = list(database.certification.entries)
+        claims = _claim_chunks(database.certification.claims.floor, list(database.certification.claims.entries))
         dictionary, tables = database.dictionary, database.tables
         sequences = {
             "sequences": sorted(database.sequences.upcoming.items()),
             "sequence versions": database.sequences.versions(),
         }
     max_rows = max_rows or ROWS_PER_CHUNK
-    chunks = _chunks(transaction, dictionary, tables, memory, sequences, max_rows, max_bytes, by_column)
+    chunks = _chunks(transaction, dictionary, tables, memory, claims, sequences, max_rows, max_bytes, by_column)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
     return chunks
 
@@ -72,6 +77,7 @@ def _chunks(
     dictionary: Dictionary,
     tables: Mapping[str, TableStore],
     memory: list[Remembered],
+    claims: Iterable[bytes],
     sequences: Mapping[str, object],
     max_rows: int,
     max_bytes: int,
@@ -91,6 +97,7 @@ def _chunks(
         yield from (pack([kind, content]) for kind, content in sequences.items() if content)
         for entries in _memory_batches(memory, {id(store.touched) for store in live}, KEYS_PER_ROW * max_rows):
             yield from _memory_chunks(entries, max_bytes)
+        yield from claims
         yield pack(["end", sent])
     finally:
         transaction.end()
@@ -118,6 +125,11 @@ def _row_chunks(
     middle = len(rows) // 2
     for half in (slice(middle), slice(middle, None)):
         yield from _row_chunks(table_id, None if keys is None else keys[half], rows[half], max_bytes, by_column)
+
+
+def _claim_chunks(floor: int, claims: list[Claim]) -> Iterator[bytes]:
+    for at in range(0, len(claims), _CLAIMS_PER_CHUNK):
+        yield pack(["claims", floor, claims[at : at + _CLAIMS_PER_CHUNK]])
 
 
 def _memory_chunks(entries: list[Any], max_bytes: int) -> Iterator[bytes]:
@@ -165,6 +177,8 @@ class _Arrived:
     rows: dict[int, dict[Key, Row]] = field(default_factory=dict)
     stores: dict[int, TableStore] = field(default_factory=dict)
     memory: list[tuple[int, int, int, list[Key]]] = field(default_factory=list)
+    claims: list[Claim] = field(default_factory=list)
+    claims_floor: int = 0
     sequences: dict[int, int] = field(default_factory=dict)
     sequence_versions: list[tuple[int, int, int | None]] = field(default_factory=list)
 
@@ -196,7 +210,14 @@ def import_replicated(
         adopt(database, arrived.dictionary, rows=lambda: _publish_rows(database, arrived, committed))
         database.state_replaced_at = database.head[0]
         database.sequences.replace(arrived.sequences, arrived.sequence_versions)
+        claims = database.certification.claims
+        claims.install(arrived.claims_floor, arrived.claims)
         _install_history(database, arrived.memory)
+        database.certification.claims = claims
+        for store in database.tables.values():
+            for index in store.functional_indexes:
+                index.created_at = arrived.position
+        review_tables(database)
     database.prune()
 
 
@@ -236,6 +257,9 @@ def _receive(chunks: Iterable[bytes]) -> _Arrived:
                 _read_rows(arrived, parts)
             elif kind == "memory":
                 _read_memory(arrived, parts)
+            elif kind == "claims":
+                _, arrived.claims_floor, claims = unpack_tuples(chunk)
+                arrived.claims += map(claim_from_wire, claims)
             elif kind == "sequences":
                 arrived.sequences = {int(one): int(upcoming) for one, upcoming in parts[0]}
             elif kind == "sequence versions":

@@ -6,8 +6,8 @@ transaction is aborted if:
 1. The log changed a key that it wrote, after its snapshot position.
 2. Its snapshot is more than `WINDOW` positions old, and so outside the history.
 3. One of its tables was dropped, has a different shape, or was rewritten or got a trigger after its snapshot.
-4. Another row has one of its unique values at this position, or excludes one of its rows. This check is deterministic
-   and has no false conflicts.
+4. Another row has one of its unique values at this position, or excludes one of its rows. Functional indexes are
+   checked with the keys that entries carry (:mod:`exdbsql.engine.txn.claims`).
 5. It would violate a foreign key at this position, with a value that it has not waived
    (:mod:`exdbsql.engine.txn.foreign_key_checks`).
 6. It is SERIALIZABLE, and the log changed data that it read (:mod:`exdbsql.engine.txn.serialized_read_set`). This rule
@@ -27,14 +27,16 @@ from operator import itemgetter
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack
+from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.claims import Claims, accepted_by_origin
 from exdbsql.engine.txn.foreign_key_checks import reference_violation
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.serialized_read_set import certify_reads
 from exdbsql.engine.txn.table_code import SchemaCode
-from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD
@@ -67,7 +69,7 @@ class CertifiedTables(Protocol):
 class IndexRules(Protocol):
     """Other rules for partial and expression indexes, which all members apply up to a position of the log."""
 
-    def violation(self, store: TableStore, writes: Mapping[Key, Row | None]) -> Error | None:
+    def violation(self, store: TableStore, writes: Mapping[Key, Row | None], indexes: Iterable[Index]) -> Error | None:
         """Like `constraints.newest_violation`."""
 
 
@@ -81,11 +83,12 @@ class CertificationHistory:
     changes.
     """
 
-    __slots__ = ("_held", "_kept", "_place", "entries", "rules")
+    __slots__ = ("_held", "_kept", "_place", "claims", "entries", "rules")
 
     def __init__(self, *, rules: IndexRules | None = None) -> None:
         self.rules = rules
         """The rules for indexes at this log position, or None for the current ones."""
+        self.claims = Claims()
         self.entries: deque[Remembered] = deque()
         self._held = 0
         """Keys of large entries."""
@@ -191,7 +194,7 @@ class CertificationHistory:
             self._held, self._place = self._kept, -1
 
 
-def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Error | None:
+def certify(database: CertifiedTables, position: int, write_set: WriteSet, *, has_ddl: bool = False) -> Error | None:
     """Certify `write_set` after all earlier entries. Return None to commit, or the error that aborts it."""
     if write_set.snapshot_position >= position:
         return ProtocolError(f"a transaction at log position {position} read position {write_set.snapshot_position}")
@@ -214,10 +217,7 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
             conflict = _lost_against(store, table.rows, write_set.snapshot_position)
         if conflict is not None:
             return conflict
-        if database.certification.rules is not None:
-            violation = database.certification.rules.violation(store, table.rows)
-        else:
-            violation = constraints.newest_violation(store, table.rows)
+        violation = _index_violation(database.certification, store, table, write_set.snapshot_position, has_ddl)
         if violation is not None:
             return violation
     if database.links:
@@ -225,6 +225,27 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
         if violated is not None:
             return violated
     return None
+
+
+def _index_violation(
+    history: CertificationHistory, store: TableStore, table: TableWrites, snapshot_position: int, has_ddl: bool
+) -> Error | None:
+    """Rule 4. An entry below feature level 3 has no keys, so this node evaluates its functional indexes."""
+    writes = table.rows
+    if store.functional_indexes and (history.claims.are_required or table.keys is not None):
+        return history.claims.violation(store, writes, table.keys)
+    check = constraints.newest_violation if history.rules is None else history.rules.violation
+    violation = check(store, writes, store.checked_indexes)
+    # The origin of DDL has checked neither the newest rows nor the deferred constraints.
+    if violation is None or not store.functional_indexes or (has_ddl and (store.rows or store.deferrable_keys)):
+        return violation
+    accepted = [
+        index
+        for index in store.functional_indexes
+        if constraints.newest_violation(store, writes, (index,))
+        and accepted_by_origin(index, writes, snapshot_position)
+    ]
+    return check(store, writes, [index for index in store.checked_indexes if index not in accepted])
 
 
 def proven_changes(
@@ -241,7 +262,7 @@ def proven_changes(
         if _lost_against(store, table.rows, write_set.snapshot_position) is not None:
             return None
         for index in store.checked_indexes:
-            if index.is_computed and database.certification.rules is not None:
+            if index.is_computed and (index.is_functional or database.certification.rules is not None):
                 return None
         changes.append((store, table.rows))
     return changes if code.proves(changes) else None

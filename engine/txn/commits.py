@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Waivers
+from exdbsql.engine.txn.index_keys import CostlyKeys
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -62,10 +63,20 @@ class PreparedCommit:
         is_open: whether the outcome is pending.
         reserved_in: the tables that hold its reservations.
         definitions: its DDL, or None.
+        costly: the keys that it has computed for costly indexes, or None.
         packed: the result of `to_bytes`, for `is_in`.
     """
 
-    __slots__ = ("definitions", "is_open", "local_changes", "local_reads", "packed", "reserved_in", "write_set")
+    __slots__ = (
+        "costly",
+        "definitions",
+        "is_open",
+        "local_changes",
+        "local_reads",
+        "packed",
+        "reserved_in",
+        "write_set",
+    )
 
     def __init__(
         self,
@@ -81,6 +92,7 @@ class PreparedCommit:
         self.reserved_in: list[TableStore] = []
         self.definitions = definitions
         self.packed = b""
+        self.costly: CostlyKeys | None = None
 
     @property
     def kept_changes(self) -> Changes:

@@ -231,9 +231,12 @@ def _are_kept(store: TableStore, index: Index, keys: Iterable[Key], values: list
 
 
 def _seen_elsewhere(overlay: Overlay, index: Index, value: Any, key: Key, snapshot: int) -> bool:
-    if any(other != key for other in overlay.own_keys(index, value)):
-        return True
     store = overlay.store
+    own = [other for other in overlay.own_keys(index, value) if other != key]
+    if exclusions.had_value(index, key, value):
+        return not all(exclusions.had_value(index, other, value) for other in own)
+    if own:
+        return True
     candidates = index.keys(value)
     candidates += index.gone_keys(value)
     for other in candidates:
@@ -244,14 +247,16 @@ def _seen_elsewhere(overlay: Overlay, index: Index, value: Any, key: Key, snapsh
     return False
 
 
-def newest_violation(store: TableStore, writes: Mapping[Key, Row | None]) -> Error | None:
+def newest_violation(
+    store: TableStore, writes: Mapping[Key, Row | None], indexes: Iterable[Index] | None = None
+) -> Error | None:
     """The first unique constraint that `writes` would break among the newest rows, or what the expression of an index
     raises.
 
-    The primary key is not asked.
+    The primary key is not asked. `indexes` limits the check to some of the table's.
     """
     try:
-        for index in store.checked_indexes:
+        for index in store.checked_indexes if indexes is None else indexes:
             violation = index_violation(store, index, writes)
             if violation is not None:
                 return violation
@@ -276,14 +281,17 @@ def index_violation(store: TableStore, index: Index, writes: Mapping[Key, Row | 
             if not index.unique or index.is_null(value):
                 continue
             if value in claimed or any(other not in writes for other in index.keys(value)):
-                return unique_violation(store, index, value)
+                is_old = all(exclusions.had_value(index, one, value) for one in (key, claimed.get(value, key)))
+                if not is_old:
+                    return unique_violation(store, index, value)
             claimed[value] = key
     return None
 
 
 def check_still_unique(overlay: Overlay, deferred: Collection[str]) -> None:
     """Raise ConflictError if a commit has taken one of the unique values that a transaction has written."""
-    broken = newest_violation(overlay.store, overlay.writes)
+    quick = [index for index in overlay.store.checked_indexes if not index.is_costly]  # The commit checks the others.
+    broken = newest_violation(overlay.store, overlay.writes, quick)
     if isinstance(broken, IntegrityError) and broken.constraint not in deferred:
         raise unique_conflict(broken)
 
@@ -291,7 +299,7 @@ def check_still_unique(overlay: Overlay, deferred: Collection[str]) -> None:
 def may_collide(overlay: Overlay, snapshot: int) -> bool:
     """A quick test of many writes against few commits, without which a long loop would take quadratic time."""
     store = overlay.store
-    if len(overlay.writes) <= max(_MANY_WRITES, len(store.chains)):
+    if store.costly_indexes or len(overlay.writes) <= max(_MANY_WRITES, len(store.chains)):
         return True
     changed = [key for key in list(store.chains) if store.changed_since(key, snapshot)]
     rows = [*filter(None, map(store.rows.get, changed))]

@@ -10,7 +10,7 @@ from sys import maxsize
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex, SearchedEntries
-from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.keys import canonical
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.overlay import Overlay
@@ -22,6 +22,17 @@ Clash = tuple[Any, Any]
 
 _MANY: Final = 8
 """The rows of a larger statement are compared with each other first."""
+
+
+def had_value(index: Index, key: Key, value: Any) -> bool:
+    """Whether a committed row has this value in a functional index.
+
+    Rows that were accepted under other outside data may conflict. An update that keeps their values is allowed.
+    """
+    if not index.is_functional:
+        return False
+    bucket = index.buckets.get(value)
+    return key in bucket if type(bucket) is dict else bool(bucket == key)
 
 
 def seen_conflict(
@@ -53,6 +64,12 @@ def _committed_conflict(
 
 def statement_clash(index: ExclusionIndex, overlay: Overlay, written: Mapping[Key, Any], snapshot: int) -> Clash | None:
     """Compare the values that a statement has written, by key, with all rows that the transaction sees."""
+    kept = {key: value for key, value in written.items() if value is not OUTSIDE and had_value(index, key, value)}
+    for value in kept.values():
+        for other_value, other in overlay.own_conflicts(index, value):
+            if not had_value(index, other, other_value):
+                return other_value, value
+    written = {key: value for key, value in written.items() if key not in kept}
     is_alone = len(written) == len(overlay.writes)
     if (is_alone or len(written) > _MANY) and (clash := mutual_clash(index, written.values())) is not None:
         return clash

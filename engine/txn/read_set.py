@@ -9,7 +9,8 @@ A read depends on one of these parts of a table:
 A row that leaves a range is detected by its key, and a row that enters one by its current value. Validation thus needs
 only the newest rows, so every node can perform it (:mod:`exdbsql.engine.txn.serialized_read_set`).
 
-Only index conditions are recorded. A filtered scan depends on the whole table.
+Only index conditions are recorded. A filtered scan depends on the whole table. Any new row counts as a phantom of a
+costly index, because validation holds the commit lock.
 """
 
 from collections.abc import Iterable, Mapping
@@ -68,9 +69,9 @@ class TableReads:
         if row is None:
             return False
         for index, values in self.values.items():
-            if index.value_of(row) in values:
+            if index.is_costly or index.value_of(row) in values:
                 return True
-        return any(lies_in(index, row, ranges) for index, ranges in self.ranges.items())
+        return any(index.is_costly or lies_in(index, row, ranges) for index, ranges in self.ranges.items())
 
 
 def lies_in(index: Index, row: Row, ranges: Iterable[Range]) -> bool:

@@ -70,6 +70,7 @@ class EngineState:
         memory_used: estimated row bytes, counted only if there is a limit.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
+        sends_keys: whether the cluster's feature level lets entries carry the keys of functional indexes.
         rehearsals: the builds that wait for their commits, by key.
         recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
@@ -113,7 +114,7 @@ class EngineState:
         self.allowed_growth: int | None = None
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
-        self.in_cluster = False
+        self.in_cluster = self.sends_keys = False
         self.state_replaced_at = 0
         self.is_debug = debug
         self.prune_wanted = False

@@ -14,6 +14,7 @@ from exdbsql.engine.mvcc.sharing import BATCH_ROWS
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Waivers
+from exdbsql.engine.txn.index_keys import IndexKeys
 from exdbsql.engine.txn.serialized_read_set import SerializedReads, reads_from_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack
@@ -26,20 +27,25 @@ class TableWrites:
     Attributes:
         table_id, shape: which table, and which form of it, the rows are for.
         rows: key -> new row, or None if the row is deleted; in the order of the transaction's writes.
+        keys: their keys in functional indexes; None without such indexes, or below feature level 3.
     """
 
     # No named tuples, here and below: every node makes them for each commit, and of these the interpreter makes each.
-    __slots__ = ("rows", "shape", "table_id")
+    __slots__ = ("keys", "rows", "shape", "table_id")
 
-    def __init__(self, table_id: int, shape: str, rows: Mapping[Key, Row | None]) -> None:
+    def __init__(
+        self, table_id: int, shape: str, rows: Mapping[Key, Row | None], keys: IndexKeys | None = None
+    ) -> None:
+        self.keys = keys
         self.table_id = table_id
         self.shape = shape
         self.rows = rows
 
     def to_wire(self) -> list[Any]:
-        """Table, shape, the keys, and the row of each."""
+        """Table, shape, the row keys, the row of each, and any index keys."""
         rows = self.rows
-        return [self.table_id, self.shape, list(rows), list(rows.values())]
+        wire = [self.table_id, self.shape, list(rows), list(rows.values())]
+        return wire if self.keys is None else [*wire, self.keys.to_bytes()]
 
 
 class WriteSet:
@@ -77,10 +83,11 @@ class WriteSet:
             for table in unpacked[1]:
                 if not isinstance(table, tuple):
                     raise TypeError(f"expected an array, not {table!r:.40}")
-                table_id, shape, keys, rows = table
+                index_keys = IndexKeys.from_bytes(table[4]) if len(table) == 5 else None
+                table_id, shape, keys, rows = table if index_keys is None else table[:4]
                 store = stores.get(table_id)
                 writes = rows_by_key(keys, rows, store if store is not None and store.shape == shape else None)
-                tables.append(TableWrites(int(table_id), str(shape), writes))
+                tables.append(TableWrites(int(table_id), str(shape), writes, index_keys))
             if len(unpacked) == 2:
                 return WriteSet(int(unpacked[0]), tuple(tables))
             waivers = {(str(table), str(key)): dict.fromkeys(values) for table, key, values in unpacked[3:]}

@@ -1,16 +1,17 @@
-"""VACUUM, ANALYZE and REINDEX, which are checked and have no effect."""
+"""VACUUM, ANALYZE and REINDEX, which change no data. REINDEX checks the rows of functional indexes."""
 
 from dataclasses import dataclass
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.stored_names import bare_name, stored_schema
+from exdbsql.schema.base.stored_names import bare_name, split_name, stored_schema
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, denied, schema_key
 from exdbsql.schema.model.search_path import Names, missing_schema
+from exdbsql.schema.model.table import IndexDef
 from exdbsql.schema.types.token_reader import TokenReader
 
 _RELATION_KINDS: Final = ("table", "index")
@@ -68,6 +69,17 @@ class NoEffect:
                 reason = f"only table or database owner can {self.tag.lower()} it"
                 warnings.append(f'WARNING: skipping "{bare_name(name)}" --- {reason}')
         return warnings
+
+    def indexes(self, names: Names) -> list[IndexDef]:
+        """The indexes from CREATE INDEX and EXCLUDE that a REINDEX covers."""
+        dictionary, database = names.dictionary, names.path.database
+        if self.kind in _RELATION_KINDS:
+            name = _stored_name(self.relations[0], names)
+            return [dictionary.indexes[name]] if name in dictionary.indexes else dictionary.indexes_of(name)
+        if self.kind == "schema":
+            return [one for one in dictionary.indexes.values() if split_name(one.name)[:2] == (database, self.schema)]
+        every = dictionary.indexes.values() if self.kind == "database" else ()
+        return [one for one in every if split_name(one.name)[0] == database]
 
 
 def _stored_name(relation: Relation, names: Names) -> str:

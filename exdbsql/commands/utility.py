@@ -52,6 +52,7 @@ from exdbsql.commands.statement_cache import DdlText
 from exdbsql.commands.stored_settings import check_stored_setting
 from exdbsql.commands.truncate import truncate
 from exdbsql.common.result import Answer, Shape
+from exdbsql.engine.ddl.index_problems import reindex
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
@@ -138,6 +139,7 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             session.check_roles()
             for warning in statement.check(session.names):
                 session.notice(warning)
+            _reindex(session, statement)
             return _done(statement.tag)
         case AccessText():
             return _change_access(session, database, statement)
@@ -345,6 +347,23 @@ _SHAPES: Final = {
     kind: Shape(kind)
     for kind in (*("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "SET"),)
 }
+
+
+def _reindex(session: CommandSession, statement: NoEffect) -> None:
+    """Check the committed indexes. The private ones of the session were built by this process."""
+    engine, transaction = session.engine, session.block.transaction
+    for index in statement.indexes(session.names):
+        with engine.commit_lock:
+            dictionary, store = engine.dictionary, engine.tables.get(index.table)
+        catalog = None if transaction is None else transaction.catalog
+        if (
+            store is None
+            or dictionary.indexes.get(index.name) != index
+            or (catalog and store.definition.id in catalog.own)
+        ):
+            continue
+        overlay = None if transaction is None else transaction.by_table.get(store)
+        session.run_cancellable(reindex, engine, store, index, dictionary, {} if overlay is None else overlay.writes)
 
 
 def _done(kind: str) -> Answer:

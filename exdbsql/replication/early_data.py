@@ -145,7 +145,7 @@ class _Sent:
                 known = sent.all()
                 new = {key: row for key, row in writes.rows.items() if key not in known or known[key] is not row}
                 gone = [key for key in known if key not in writes.rows]
-            rest.append(TableWrites(writes.table_id, writes.shape, new))
+            rest.append(TableWrites(writes.table_id, writes.shape, new, writes.keys))
             taken_back.append([writes.table_id, gone])
         left = WriteSet(write_set.snapshot_position, tuple(rest), write_set.read_set, write_set.waivers).to_bytes()
         self.whole, self.rest = write_set, (taken_back, left)
@@ -325,7 +325,7 @@ def put_together(parts: list[bytes], taken_back: list[Any], rest: WriteSet) -> W
     for writes in rest.tables:
         rows = tables.pop(writes.table_id, {})
         rows.update(writes.rows)
-        whole.append(TableWrites(writes.table_id, writes.shape, rows))
+        whole.append(TableWrites(writes.table_id, writes.shape, rows, writes.keys))
     return WriteSet(rest.snapshot_position, tuple(whole), rest.read_set, rest.waivers)
 
 

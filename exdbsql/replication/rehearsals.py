@@ -179,4 +179,4 @@ def rehearse_plan(engine: Engine, parts: early_data.Parts, plan: bytes, builder:
         if isinstance(chunks, Error):
             raise chunks
         resolved = with_parts(resolved, chunks)
-    rehearse(engine, resolved, written, builder)
+    rehearse(engine, resolved, written, builder, is_origin=False)

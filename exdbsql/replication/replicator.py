@@ -22,7 +22,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import LEVEL_2_DDL, LOCK_EPOCHS
+from exdbsql.cluster.features import LEVEL_2_DDL, LOCK_EPOCHS, STORED_INDEX_KEYS
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import NOT_APPENDED, Origin
@@ -32,6 +32,7 @@ from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.compat.index_rules import depends_on_level
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
@@ -155,6 +156,8 @@ class Replication:
             self.is_ready = self.storage.has_log and not (awaits_seed or self.has_diverged)
             self.storage.start(detached=detached)
             self.log.starting = None
+            with self._engine.commit_lock:
+                review_tables(self._engine)
             if self.storage.is_alone and not detached:
                 self.node.begin_anew(self._save_for_another)
         if detached:
@@ -268,6 +271,7 @@ class Replication:
             self._has_former_changes = False
         discarded.add(detachment.end(discard_to=discarded.folder))
         self.is_ready = self._is_member = False
+        self._engine.sends_keys = False  # It may be another cluster.
         self._detachment = None
         if self.storage is not None:
             self.storage.joined()
@@ -357,6 +361,8 @@ class Replication:
                 self.prefer_level(LEVEL_2_DDL)
             if locks is not None and locks.epoch is not None and self.node.feature_level < LOCK_EPOCHS:
                 self.prefer_level(LOCK_EPOCHS)
+            if not self._engine.sends_keys:
+                self._prefer_index_keys(transaction)
             if transaction.waivers and waivers_of(transaction, REPLICATED):
                 self.node.require_level(LEVEL_2_DDL, "a write without the checks of a foreign key")
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
@@ -390,7 +396,14 @@ class Replication:
     def rehearse(self, transaction: Transaction) -> None:
         """See `rehearse_commit`. Below feature level 2, each node builds when it applies the entry."""
         if self._detachment is None and self.node.feature_level >= LEVEL_2_DDL:
+            self._prefer_index_keys(transaction)
             rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
+
+    def _prefer_index_keys(self, transaction: Transaction) -> None:
+        """The state machine learns of an activation only with the next entry, so the engine is told here."""
+        if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
+            self.prefer_level(STORED_INDEX_KEYS)
+        self._engine.sends_keys = self.node.feature_level >= STORED_INDEX_KEYS
 
     def prefer_level(self, level: int) -> None:
         """Activate a feature level if all members support it. Otherwise they apply entries under earlier rules."""

@@ -121,7 +121,7 @@ class Forecast:
         rows, room = FEW_ROWS, FEW_BYTES
         for overlay in transaction.by_table.values():
             rows -= len(overlay.writes)
-            if rows < 0:
+            if rows < 0 or overlay.store.costly_indexes:
                 return False
             for row in overlay.writes.values():
                 if row is not None and (room := room_behind(row, room - 8 * len(row))) < 0:

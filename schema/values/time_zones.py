@@ -3,11 +3,11 @@
 import re
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
-from functools import cache
 from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base import outside_data
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
@@ -104,7 +104,7 @@ class StandardTime(tzinfo):
     """The time of a place without daylight saving time."""
 
     def __init__(self, key: str) -> None:
-        self._place = ZoneInfo(key)
+        self._place = outside_data.zone(key)
 
     def utcoffset(self, moment: datetime | None) -> timedelta:
         moment = moment or datetime.max
@@ -125,18 +125,12 @@ class StandardTime(tzinfo):
         return None
 
 
-@cache
-def iana_names() -> dict[str, str]:
-    """The names of the time zone database, by their lower-case form."""
-    return {name.lower(): name for name in available_timezones() - {"localtime"}}
-
-
 def iana_name(name: str) -> str | None:
     """The spelling of a name in the time zone database. The usual one is found without reading all of its files."""
-    if _USUAL_NAME.fullmatch(name):
+    if not outside_data.has_read_zone_names() and _USUAL_NAME.fullmatch(name):  # An unknown name stays unknown.
         with suppress(ZoneInfoNotFoundError, OSError, ValueError):
             return ZoneInfo(name).key
-    return iana_names().get(name.lower())
+    return outside_data.zone_names().get(name.lower())
 
 
 @overridable
@@ -152,7 +146,7 @@ def find_zone(name: str) -> tzinfo | None:
     key = _PLACE_OF.get(name) or iana_name(spelled)
     if key is None:
         return None
-    return StandardTime(key) if name == "msk" else ZoneInfo(key)
+    return StandardTime(key) if name == "msk" else outside_data.zone(key)
 
 
 @overridable

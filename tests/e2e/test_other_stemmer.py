@@ -1,4 +1,4 @@
-"""A process with another release of snowballstemmer fails where it would produce other lexemes."""
+"""A process with another release of snowballstemmer opens the database, and its index agrees with its stemmer."""
 
 import os
 import shutil
@@ -11,14 +11,11 @@ import pytest
 import snowballstemmer
 
 import exdbsql
-from exdbsql.daemon.local_cluster import LocalCluster, NodeError
+from exdbsql.daemon.local_cluster import LocalCluster
 
-MESSAGE = "needs the english stemmer of snowballstemmer 2.2.0"
 TABLE = "CREATE TABLE page (id integer PRIMARY KEY, body text)"
 INDEX = "CREATE INDEX ON page USING gin (to_tsvector('english', body))"
-ROUTINE = """
-CREATE FUNCTION words(body text) RETURNS tsvector IMMUTABLE LANGUAGE plpgsql AS $$
-BEGIN RETURN to_tsvector('english', body); EXCEPTION WHEN OTHERS THEN RETURN ''; END $$"""
+SEARCH = "SELECT count(*) FROM page WHERE to_tsvector('english', body) @@ to_tsquery('english', '{}')"
 PROGRAM = """
 import sys, exdbsql
 con = exdbsql.connect(sys.argv[1])
@@ -48,46 +45,26 @@ def run(environment, path, *statements):
 
 
 @pytest.mark.slow
-def test_only_the_changed_language_fails_and_its_index_does_not_open(environment, tmp_path):
+def test_the_index_opens_with_the_other_lexemes(environment, tmp_path):
     with closing(exdbsql.connect(tmp_path / "db")) as con:
         con.autocommit = True
-        for sql in (TABLE, ROUTINE, "INSERT INTO page VALUES (1, 'cats')"):
+        for sql in (TABLE, INDEX, "INSERT INTO page VALUES (1, 'cats')"):
             con.execute(sql)
-    done = run(
-        environment,
-        tmp_path / "db",
-        *("SELECT to_tsvector('german', 'Häuser')", "SELECT to_tsvector('simple', 'cats')"),
-        *("SELECT to_tsvector('cats')", INDEX, "CREATE INDEX ON page USING gin (words(body))"),
-    )
-    assert done.stdout.split() == ["'haus':1", "'cats':1", "58000", "58000", "58000"], done.stderr
-    with closing(exdbsql.connect(tmp_path / "db")) as con:
-        con.execute(INDEX)
-        con.commit()
-    assert MESSAGE in run(environment, tmp_path / "db").stderr
-    with closing(exdbsql.connect(tmp_path / "db")) as con:
-        assert con.execute("SELECT id FROM page WHERE to_tsvector('english', body) @@ 'cat'").fetchall() == [(1,)]
+    done = run(environment, tmp_path / "db", SEARCH.format("cats"), SEARCH.format("cat"))
+    assert done.stdout.split() == ["1", "0"], done.stderr
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("is_disk", [True, False])
-def test_a_node_stops_before_it_applies_the_index_and_rejoins_with_the_right_library(environment, tmp_path, is_disk):
-    with LocalCluster.create(tmp_path / "nodes", is_disk=is_disk, schema=TABLE) as cluster, cluster.connect(0) as con:
-        own, cluster.environment = cluster.environment, environment
+def test_a_node_does_not_use_the_lexemes_of_another_library(environment, tmp_path):
+    with LocalCluster.create(tmp_path / "nodes", is_disk=True, schema=TABLE) as cluster, cluster.connect(0) as con:
+        cluster.environment = environment
         cluster.terminate(2)
         cluster.start(2)
         cluster.wait_ready(2)
-        con.execute(INDEX)
-        con.execute("INSERT INTO page VALUES (1, 'cats')")
-        cluster.processes[2].wait(60)
-        assert MESSAGE in cluster.log(2)
-        cluster.start(2)
-        with pytest.raises(NodeError, match=MESSAGE):
-            cluster.wait_ready(2)
-            cluster.wait_for(2, lambda: False)
-        cluster.environment = own
-        cluster.start(2)
-        cluster.wait_ready(2)
-        with cluster.connect(2) as third:
-            search = "SELECT id FROM page WHERE to_tsvector('english', body) @@ 'cat'"
-            cluster.wait_for(2, lambda: third.execute(search).fetchall() == [(1,)])
+        for sql in ("SET synchronous_commit = 'all'", INDEX, "INSERT INTO page VALUES (1, 'cats')"):
+            con.execute(sql)
+        for node in cluster.nodes:
+            with cluster.connect(node) as other:
+                found = [other.execute(SEARCH.format(word)).fetchone()[0] for word in ("cats", "cat")]
+                assert found == [1, int(node != 2)]

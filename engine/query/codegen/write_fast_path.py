@@ -266,7 +266,7 @@ class _Compiler(ChangeCompiler):
         self._require_brief(scan.access.key)
         if isinstance(scan.access, PointAccess):
             lines = self._find(self._key(scan.access.key))
-        elif (index := self.store.indexes[scan.access.index]).unique:
+        elif (index := self.store.indexes[scan.access.index]).unique and not index.is_functional:
             has_null = "value is None" if index.width == 1 else "None in value"
             lines = [f"value = {self._key(scan.access.key)}", *self.proof.unless(has_null), *self._seek(index)]
         else:
@@ -374,6 +374,8 @@ class _Compiler(ChangeCompiler):
         ]
 
     def _committing(self, lines: list[str], writes: str) -> list[str]:
+        if any(store.costly_indexes for store in (self.store, *self.cascaded)):
+            raise NotShort  # their keys must be computed outside the commit lock
         database, changes = self.database, f"[({self.table}, {writes})]"
         for child, deleted in self.cascaded.items():
             changes += f" + ([({self.module.bind('child', child)}, {deleted})] if {deleted} else [])"

@@ -16,6 +16,8 @@ from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.definitions.index_routines import may_read_zones
+from exdbsql.engine.query.ir.call_costs import is_costly
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
@@ -24,6 +26,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ORDERED_METHODS, IndexColumn, IndexDef, Table
+from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.values.date_style import ISO_ONLY
 
@@ -46,7 +49,11 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
     value_of = compile_function(module, ["row", "txn=None"], result)
     if _depends_on_settings(table, definition, dictionary):
         value_of = partial(ISO_ONLY.run, value_of)
-    return IndexFunction(value_of, tuple(part for _, part in made))
+    bound = tuple(bound_expression(table, text, dictionary, 1) for text, _ in index_expressions(definition))
+    parts = tuple(part for _, part in made)
+    if is_costly(bound):
+        return IndexFunction(value_of, parts, True, may_read_zones(table, definition, dictionary))
+    return IndexFunction(value_of, parts)
 
 
 def part_types(table: Table, definition: IndexDef, dictionary: Dictionary) -> list[SqlType]:

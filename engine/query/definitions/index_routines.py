@@ -6,11 +6,15 @@ different indexes. DDL that changes anything which such a routine can reach is t
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain
+from typing import Final
 
 from exdbsql.engine.query.binder.definitions import stored_expression
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.semantics.routine_bodies import own_path
 from exdbsql.schema.base.persistent_map import persistent
 from exdbsql.schema.base.stored_names import bare_name, schema_of, split_name, stored_name, stored_schema
@@ -20,10 +24,26 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import mentioned_extensions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import SearchPath
-from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
+
+_MAY_BE_TEMPORAL: Final = re.compile(r"time|date|tz|range|execute|path|@[?@]|u&", re.IGNORECASE)
+"""Any text that can make a date or a time from other values has one of these parts."""
+
+
+def may_read_zones(table: Table, index: IndexDef, dictionary: Dictionary) -> bool:
+    """Return False only if no date or time can occur while a key is computed."""
+    texts, roots = [], list[Routine]()
+    for text, _ in index_expressions(index):
+        context, _, value = stored_expression(text, dictionary, table, 1, "an index")
+        roots += context.called.values()
+        kinds = (part.type for part in walk(value) if isinstance(part, Expr) and part.type is not None)
+        texts += [text, *(one.name for kind in kinds for one in kind.scalar_types)]
+    found = reachable(dictionary, roots)
+    texts += [text for one in chain(roots, *found.routines.values()) for text in _routine_texts(one)]
+    return bool(found.types) or any(map(_MAY_BE_TEMPORAL.search, texts))
 
 
 def reachable(dictionary: Dictionary, roots: Iterable[Routine]) -> Dictionary:

@@ -10,11 +10,11 @@ from zoneinfo import ZoneInfo
 
 from exdbsql.engine.query.functions import monitoring_functions
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.schema.base.outside_data import zone_names
 from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, INTEGER, INTERVAL, TEXT, TIMESTAMPTZ, UUID, array_of
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
-from exdbsql.schema.values.time_zones import iana_names
 
 _SLICE_S: Final = 0.02
 """A cancellation takes effect only between two calls of `sleep`."""
@@ -59,7 +59,7 @@ def _settings(transaction: Any) -> list[tuple[Any, ...]]:
 
 
 def _zones() -> list[tuple[Any, ...]]:
-    clocks = {name: datetime.now(ZoneInfo(name)) for name in sorted(iana_names().values())}
+    clocks = {name: datetime.now(ZoneInfo(name)) for name in sorted(zone_names().values())}
     return [
         (
             name,

@@ -56,7 +56,6 @@ class Function:
         volatility: a stable or volatile function is refused in indexes and generated columns. A volatile one is also
             called exactly as often as SQL specifies.
         is_quick: a call takes microseconds, so the server's event loop may run it.
-        prepare: gets the bound arguments of a call. It raises ImportError if this node lacks a library for the call.
     """
 
     name: str
@@ -73,7 +72,6 @@ class Function:
     rows: tuple[tuple[str, Kind], ...] | None = None
     volatility: Volatility = "immutable"
     is_quick: bool = False
-    prepare: Callable[[Sequence[Any]], None] | None = None
 
     @classmethod
     def by(

@@ -155,8 +155,6 @@ def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args:
         if function.name in _PRINT_ARGUMENTS or "json" in function.name:
             arg = for_output(arg)
         converted.append(resolved(context, node, arg, TEXT) if arg.type is None else _for_json(function, arg, target))
-    if function.prepare is not None:
-        function.prepare(converted)
     slots = [f"{{{i}}}" for i in range(len(converted))]
     template = function.template
     if function.name in FOR_VECTORS and is_vector(args[0].type):

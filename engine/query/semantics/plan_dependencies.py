@@ -117,7 +117,7 @@ def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
     dictionary, access = definitions.dictionary, definitions.dictionary.access
     if name in dictionary.tables and (store := definitions.tables.get(name)) is not None:
         children = dictionary.structure.entries.get(("parent", name))
-        indexes = dictionary.indexes_of(name), *store.indexes.values()
+        indexes = dictionary.indexes_of(name), *[(index, index.is_usable) for index in store.indexes.values()]
         return (
             dictionary.tables[name],
             store,

@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Final, Self
 
 from exdbsql.extensions.text_search.characters import lower
 from exdbsql.extensions.text_search.parser import Token
-from exdbsql.extensions.text_search.stemmers import FINGERPRINTS, stemmer
+from exdbsql.extensions.text_search.stemmers import LANGUAGES, stemmer
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import fold
@@ -140,7 +140,7 @@ def _configuration(oid: int, name: str, own: Dictionary) -> Configuration:
 _SIMPLE: Final = Dictionary(3765, "simple", lower)
 _STEMMING: Final = {
     language: Dictionary(_FIRST_SNOWBALL_OID + 2 * i, f"{language}_stem", partial(_stem, language), language)
-    for i, language in enumerate(FINGERPRINTS)
+    for i, language in enumerate(LANGUAGES)
 }
 DICTIONARIES: Final = (_SIMPLE, *_STEMMING.values())
 CONFIGURATIONS: Final = (

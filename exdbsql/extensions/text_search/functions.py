@@ -1,12 +1,11 @@
 """The casts, operators and functions of text search (PostgreSQL's manual, section 9.13)."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.engine.query.ir.expressions import Const, Expr, Param
 from exdbsql.extensions.text_search import (
     DEFAULT_CONFIGURATION,
     documents,
@@ -15,12 +14,10 @@ from exdbsql.extensions.text_search import (
     nested_queries,
     ranking,
 )
-from exdbsql.extensions.text_search.configurations import CONFIGURATIONS, Configuration
 from exdbsql.extensions.text_search.headline import headline
 from exdbsql.extensions.text_search.json_documents import json_headline, json_to_tsvector
 from exdbsql.extensions.text_search.matching import matches
 from exdbsql.extensions.text_search.rewriting import rewrite
-from exdbsql.extensions.text_search.stemmers import stemmer
 from exdbsql.extensions.text_search.tsquery import AND, OR, TsQuery, followed_by
 from exdbsql.extensions.text_search.tsvector import TsVector
 from exdbsql.schema.types.catalog_types import CHAR
@@ -57,16 +54,6 @@ def _querying(
     return replace(made, template=made.template.replace("(", "(txn, ", 1))
 
 
-def _load_stemmers(args: Sequence[Expr]) -> None:
-    """Fail before an index is built or opened, and not at its first row."""
-    if isinstance(args[0], Param):  # No definition has parameters.
-        return
-    given = args[0].value if isinstance(args[0], Const) else None
-    for configuration in [given] if isinstance(given, Configuration) else CONFIGURATIONS:
-        for language in filter(None, {dictionary.language for dictionary in configuration.dictionaries.values()}):
-            stemmer(language)
-
-
 def _configured(
     name: str, args: tuple[SqlType, ...], result: SqlType, function: Callable[..., Any], **more: Any
 ) -> Iterator[Function]:
@@ -75,7 +62,7 @@ def _configured(
     def with_default(*values: Any) -> Any:
         return function(CONFIGURATION.parse(values[-1]), *values[:-1])
 
-    yield Function.by(name, (CONFIGURATION, *args), result, function, prepare=_load_stemmers, **more)
+    yield Function.by(name, (CONFIGURATION, *args), result, function, **more)
     yield Function.by(name, args, result, with_default, DEFAULT_CONFIGURATION, **more)
 
 

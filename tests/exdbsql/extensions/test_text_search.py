@@ -13,7 +13,7 @@ import exdbsql
 from exdbsql.extensions.text_search import documents
 from exdbsql.extensions.text_search.configurations import CONFIGURATIONS, Configuration, stop_words
 from exdbsql.extensions.text_search.query_syntax import parse_query
-from exdbsql.extensions.text_search.stemmers import FINGERPRINTS, fingerprint, stemmer
+from exdbsql.extensions.text_search.stemmers import LANGUAGES, stemmer
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
 
@@ -70,8 +70,9 @@ def con():
         yield made
 
 
-def test_the_installed_library_has_all_recorded_stemmers():
-    assert {language: fingerprint(language) for language in FINGERPRINTS} == FINGERPRINTS
+def test_the_installed_library_has_all_stemmers():
+    assert all(stemmer(language)("word") for language in LANGUAGES)
+    assert stemmer("dutch")("lichamelijke") == "licham"
 
 
 def test_english_words_without_a_known_ending_are_their_own_stems():

@@ -1,0 +1,74 @@
+"""Finds committed rows that do not fit a functional index under this node's outside data.
+
+Such rows were accepted by another node, or before the data changed. They stay in their table.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, install_schema_change
+from exdbsql.engine.mvcc.inverted_index import COMPANION
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.index_keys import Writes
+from exdbsql.engine.txn.rebuilds import build_index
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import IndexDef
+
+
+def review_table(database: SchemaOwner, store: TableStore, rows: Iterable[Row | None] | None = None) -> None:
+    """Warn of conflicts of these published rows, or of all. Stop the use of an index that lacks a row.
+
+    The caller holds the commit lock.
+    """
+    for index in store.functional_indexes:
+        if index.is_constraint and "conflicts" not in index.warnings:
+            values = index.buckets if rows is None else map(index.value_of, filter(None, rows))
+            if any(len(index.rivals(value)) > 1 for value in values):
+                index.warn_of_conflicts()
+        if index.warn_of_failure():
+            _outdate_plans(database)
+
+
+def review_tables(database: SchemaOwner) -> None:
+    """Call `review_table` for all rows."""
+    for store in database.tables.values():
+        review_table(database, store)
+
+
+@in_own_context
+def reindex(
+    database: EngineState, store: TableStore, definition: IndexDef, dictionary: Dictionary, own: Writes
+) -> None:
+    """Compute the keys of a functional index again, and let queries use it if all rows fit.
+
+    `own` has the caller's uncommitted writes. The entries of a usable index are right, so they are not replaced.
+
+    Raises:
+        IntegrityError, DataError: a row does not fit.
+    """
+    indexes = [index for index in store.functional_indexes if index.name.removesuffix(COMPANION) == definition.name]
+    if not indexes:
+        return
+    seen = TableStore(store.definition, 0)
+    with database.commit_lock:
+        rows = {**store.rows, **own}
+    seen.rows = {key: row for key, row in rows.items() if row is not None}
+    build_index(seen, definition, dictionary)
+    with database.commit_lock:
+        for index in indexes:
+            index.warnings.clear()
+            if not index.is_usable:
+                index.failure = None
+                index.rebuild()
+                index.is_usable = index.failure is None
+                _outdate_plans(database)
+
+
+def _outdate_plans(database: SchemaOwner) -> None:
+    """Plans are checked again when the dictionary is another object."""
+    change = SchemaChange(replace(database.dictionary), database.tables_by_id, [])
+    change.link(database)
+    install_schema_change(database, change)

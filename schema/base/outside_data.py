@@ -1,0 +1,89 @@
+"""The data outside exdbsql on which results depend: time zones, libraries, Unicode and the platform's mathematics.
+
+A process keeps each source as it first read it, so an expression has one result until the process ends. A `Stamp`
+describes the sources that a process has read. Another process with the same sources computes the same results.
+"""
+
+import hashlib
+import platform
+import sys
+import zoneinfo
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import cache, lru_cache
+from importlib import resources
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Final
+
+Stamp = tuple[tuple[str, ...], bytes]
+"""The names of sources, and one digest of their versions."""
+
+RESULTS_VERSION: Final = 1
+"""Raise this when a release corrects the result of an immutable function."""
+
+_ZONE_NAMES: Final = "zones"
+_versions: Final[dict[str, str]] = {}
+
+
+@cache
+def zone(key: str) -> zoneinfo.ZoneInfo:
+    """The zone with an IANA name. It raises the errors of `ZoneInfo`."""
+    found = zoneinfo.ZoneInfo.no_cache(key)
+    files = (Path(folder, key) for folder in zoneinfo.TZPATH)
+    file = next(filter(Path.is_file, files), None) or resources.files("tzdata.zoneinfo").joinpath(key)
+    _versions[f"zone {key}"] = hashlib.sha256(file.read_bytes()).hexdigest()
+    return found
+
+
+@cache
+def zone_names() -> dict[str, str]:
+    """The names of the time zone database, by their lower-case form."""
+    names = sorted(zoneinfo.available_timezones() - {"localtime"})
+    _versions[_ZONE_NAMES] = " ".join(names)
+    return {name.lower(): name for name in names}
+
+
+def has_read_zone_names() -> bool:
+    """Whether `zone_names` has been called."""
+    return _ZONE_NAMES in _versions
+
+
+@cache
+def note_library(name: str) -> None:
+    """Record the code of a package, without importing it. Call this when the package is first used."""
+    spec, digest = find_spec(name), hashlib.sha256()
+    for folder in (spec and spec.submodule_search_locations) or ():
+        for file in sorted(Path(folder).glob("*.py")):
+            digest.update(file.read_bytes())
+    _versions[f"library {name}"] = digest.hexdigest()
+
+
+def stamp(with_zones: bool) -> Stamp:
+    """Describe the sources of all results so far, or of those that need no time zone."""
+    names = tuple([name for name in tuple(_versions) if with_zones or not name.startswith("zone")])
+    return names, _digest(names)
+
+
+def matches(other: Stamp) -> bool:
+    """Whether this process has the sources of another one's stamp."""
+    return _digest(other[0]) == other[1]
+
+
+@lru_cache(64)
+def _digest(names: tuple[str, ...]) -> bytes:
+    _read(names)
+    system = RESULTS_VERSION, sys.version_info[:2], sys.platform, platform.machine(), platform.libc_ver()
+    return hashlib.blake2b(repr((system, [*map(_versions.get, names)])).encode(), digest_size=8).digest()
+
+
+def _read(names: Iterable[str]) -> None:
+    for name in names:
+        kind, _, key = name.partition(" ")
+        if kind == "zone":
+            with suppress(zoneinfo.ZoneInfoNotFoundError, OSError, ValueError):
+                zone(key)
+        elif kind == "library" and key.isidentifier():
+            note_library(key)
+        elif kind == _ZONE_NAMES:
+            zone_names()
