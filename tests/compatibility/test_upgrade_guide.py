@@ -23,7 +23,7 @@ CREATE TABLE account (id integer PRIMARY KEY, balance numeric(12, 2));
 CREATE TABLE transfer (
     id bigserial PRIMARY KEY, request text, source integer REFERENCES account, target integer, at timestamptz DEFAULT now()
 );
-CREATE UNIQUE INDEX ON transfer (lower(request));
+CREATE UNIQUE INDEX ON transfer (request);
 CREATE LOCAL TABLE cache (
     id integer GENERATED ALWAYS AS IDENTITY, twice integer GENERATED ALWAYS AS (id * 2) STORED,
     note text, data bytea, document jsonb, share real, at timestamptz, tags text[]

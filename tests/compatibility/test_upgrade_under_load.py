@@ -18,6 +18,7 @@ NODES = range(3)
 SCHEMA = """
 CREATE TABLE tally (client text PRIMARY KEY, events integer NOT NULL);
 CREATE TABLE event (id bigserial PRIMARY KEY, client text REFERENCES tally, number integer, UNIQUE (client, number));
+CREATE UNIQUE INDEX ON event (lower(client), number);
 """
 PATIENCE_S = 120
 TRANSIENT = ("08", "40", "57P")

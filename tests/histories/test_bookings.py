@@ -214,7 +214,6 @@ def test_many_faults(tmp_path):
 @pytest.mark.timeout(400)
 def test_the_release_of_level_2_fails(tmp_path):
     found = "\n".join(problems_of(tmp_path, seed=1, commit=released.LEVEL_2_COMMIT))
-    print(found)
     assert "passenger (0, " in found and "desk has" in found
 
 
