@@ -61,6 +61,7 @@ class Attempt:
     table: str = ""
     values: tuple = ()
     outcome: str = "void"
+    error: str = ""
 
 
 def book(connection, attempt, flight):
@@ -123,10 +124,11 @@ class History:
         try:
             yield
         except psycopg.Error as error:
+            attempt.error = f"{error.sqlstate}: {error}"
             if error.sqlstate in ABORTED:
                 attempt.outcome = "void"
             else:
-                assert (error.sqlstate or "08").startswith(TRANSIENT), f"{error.sqlstate}: {error}"
+                assert (error.sqlstate or "08").startswith(TRANSIENT), attempt.error
             with suppress(psycopg.OperationalError):
                 connection.rollback()
 
