@@ -6,6 +6,7 @@ Nodes are killed and paused, their connections drop, and one misses a migration.
 import importlib.resources
 import os
 import random
+import subprocess
 import sys
 from contextlib import ExitStack, contextmanager, suppress
 
@@ -15,6 +16,7 @@ import released
 from bookings import FLIGHTS, SCHEMA, ZONE, Attempt, History, anomalies, stored_rows
 from relays import Relays
 
+import forked
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from local_cluster import LocalCluster
 from loopback import free_ports
@@ -22,8 +24,10 @@ from waiting import eventually
 
 NODES = range(3)
 RULES = ["La_Paz", "Cayenne", "Panama"]
-LOG_ENTRIES = 100
+LOG_ENTRIES = 50
 SERVE = f"""
+import os, zoneinfo
+zoneinfo.reset_tzpath([os.environ["ZONES"]])
 from functools import partial
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.host import runtime
@@ -32,7 +36,7 @@ restore = Core.restore
 Core.restore = lambda *arguments: (restore(*arguments), print("installed a snapshot", flush=True))
 {released.CLI}
 """
-"""A node with a short log, which reports its snapshots."""
+"""A node with its own zone files and a short log, which reports its snapshots."""
 OWN_TABLES = {"desk": "LOCAL", "scan": "DISTRIBUTED"}
 MIGRATION = [
     "ALTER TYPE class RENAME VALUE 'first' TO 'suite'",
@@ -62,7 +66,7 @@ class ZonedCluster(LocalCluster):
         zones, rules = self.folder / f"zones{node}", RULES[(node + self.updates) % 3]
         (zones / ZONE).parent.mkdir(parents=True, exist_ok=True)
         (zones / ZONE).write_bytes((importlib.resources.files("tzdata") / "zoneinfo/America" / rules).read_bytes())
-        self.environment = os.environ | {"PYTHONTZPATH": str(zones)}
+        self.environment = os.environ | {"ZONES": str(zones)}
         return super().start(node)
 
 
@@ -74,6 +78,12 @@ class Run:
 
     def connect(self, node):
         return psycopg.connect(self.cluster.url(node), autocommit=True)
+
+    def hour_in_zone(self, node):
+        with self.connect(node) as connection:
+            return (
+                connection.execute(f"SELECT timestamptz '2025-01-01 12:00Z' AT TIME ZONE '{ZONE}'").fetchone()[0].hour
+            )
 
     def leader(self):
         def find():
@@ -87,7 +97,11 @@ class Run:
 
     def wait_for_commits(self, count, *row):
         goal = self.history.commits(*row) + count
-        eventually(lambda: self.history.commits(*row) >= goal, f"commits of {row}", 60)
+        try:
+            eventually(lambda: self.history.commits(*row) >= goal, f"commits of {row}", 60)
+        except AssertionError as error:
+            error.add_note("\n\n".join(map(self.cluster.log, NODES)))
+            raise
 
     def wait_ready(self):
         for node in NODES:
@@ -173,7 +187,7 @@ def problems_of(folder, seed, more_faults=0, commit=None):
     for node in NODES:
         path = folder / f"node{node}.toml"
         path.write_text(path.read_text().replace("[cluster]\n", f'[cluster]\nlisten = "127.0.0.1:{ports[6 + node]}"\n'))
-    cluster = ZonedCluster(folder)
+    cluster = ZonedCluster(folder, popen=subprocess.Popen if commit else forked.Popen)
     cluster.commit = commit
     with Relays({ports[3 + node]: ports[6 + node] for node in NODES}) as relays, cluster:
         run = Run(cluster, relays)
@@ -184,6 +198,7 @@ def problems_of(folder, seed, more_faults=0, commit=None):
             )
             for node in NODES:
                 run.execute(node, f"INSERT INTO {table} VALUES ({node}, 'ASU', 'LIM', 'dropped', 'first')")
+        assert len({run.hour_in_zone(node) for node in NODES}) == 3
         with run.history.clients(seed):
             run.wait_for_commits(3, "shift")
             run.pause(run.leader())
