@@ -41,3 +41,10 @@ def test_string_constants_of_one_shape_keep_their_values(con, form):
         con.execute(f"CREATE VIEW {name} AS SELECT {form.format(*name)} AS s")
         assert con.execute(f"SELECT {form.format(*name)}").fetchall() == [(name,)]
         assert con.execute(f"SELECT s FROM {name}").fetchall() == [(name,)]
+
+
+def test_an_index_reads_the_digits_that_stored_rows_may_have(con):
+    con.execute("CREATE TABLE t AS SELECT '\uff14\uff12' AS code")
+    con.execute("CREATE UNIQUE INDEX ON t ((code::int))")
+    with pytest.raises(exdbsql.IntegrityError):
+        con.execute("INSERT INTO t VALUES ('42')")

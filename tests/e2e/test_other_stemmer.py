@@ -35,7 +35,7 @@ def environment(tmp_path):
     library = Path(shutil.copytree(Path(snowballstemmer.__file__).parent, tmp_path / "other" / "snowballstemmer"))
     with (library / "english_stemmer.py").open("a") as source:
         source.write("EnglishStemmer._stem = lambda self: True\n")
-    (library.parent / "Stemmer.py").write_text("")
+    (library.parent / "Stemmer.py").write_text("algorithms = Stemmer = None")
     return {**os.environ, "PYTHONPATH": os.pathsep.join([str(library.parent), *sys.path])}
 
 

@@ -130,7 +130,7 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
     if column.default is None:
         return null(column.type)
     context, node, value = stored_expression(column.default, dictionary, None, ROW_REL, "DEFAULT", owner=table.name)
-    return with_any_digits(in_utc, operators.assigned, context, node, value, column.type, column.name)
+    return with_any_digits(lambda: in_utc(operators.assigned, context, node, value, column.type, column.name))
 
 
 def bound_generated(dictionary: Dictionary, table: Table, position: int, rel: int) -> Expr:

@@ -197,7 +197,9 @@ class _Compiler(ChangeCompiler):
 
     def _clocks(self) -> list[str]:
         now = f"{self.module.bind('now', datetime.now)}({self.module.bind('UTC', UTC)})"
-        sources = {"transaction_start": "txn.now()" if self.in_transaction else now, "statement_start": now}
+        if not self.in_transaction:
+            return [" = ".join([*sorted(self.module.clocks), now])] if self.module.clocks else []
+        sources = {"transaction_start": "txn.now()", "statement_start": "txn.statement_timestamp()"}
         return [f"{clock} = {source}" for clock, source in sources.items() if clock in self.module.clocks]
 
     # Several rows: the lines put checked rows into ``writes``. For a DELETE, these are the old rows.

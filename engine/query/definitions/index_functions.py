@@ -18,7 +18,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.definitions.index_routines import may_read_zones
 from exdbsql.engine.query.ir.call_costs import is_costly
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
 from exdbsql.engine.query.semantics import operators
@@ -27,6 +27,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ORDERED_METHODS, IndexColumn, IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.types.number_types import with_any_digits
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.values.date_style import ISO_ONLY
 
@@ -50,6 +51,8 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
     if _depends_on_settings(table, definition, dictionary):
         value_of = partial(ISO_ONLY.run, value_of)
     bound = tuple(bound_expression(table, text, dictionary, 1) for text, _ in index_expressions(definition))
+    if _may_read_numbers(bound):
+        value_of = partial(with_any_digits, value_of)
     parts = tuple(part for _, part in made)
     if is_costly(bound):
         return IndexFunction(value_of, parts, True, may_read_zones(table, definition, dictionary))
@@ -83,6 +86,12 @@ def _depends_on_settings(table: Table, definition: IndexDef, dictionary: Diction
         if any(t.is_text or t.is_json for t in types) and any(t.name == "bytea" for t in types):
             return True
     return False
+
+
+def _may_read_numbers(expressions: tuple[Expr, ...]) -> bool:
+    """Whether the expressions call a routine, or cast to a type that may contain a number."""
+    calls = (part for part in walk(expressions) if isinstance(part, Call))
+    return any(one.routine is not None or (one.name == "cast" and not one.known_type.is_text) for one in calls)
 
 
 def _part(

@@ -4,6 +4,7 @@ import os
 import random
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
@@ -209,3 +210,8 @@ def test_random_input_gives_the_results_of_postgresql(con):
                 ),
             ):
                 assert outcome(con, sql, values) == outcome(other, sql.replace("?", "%s"), values), (sql, values)
+
+
+@pytest.mark.skipif(not version("snowballstemmer").startswith("2."), reason="release 3 has other stems for these words")
+def test_release_2_has_the_stems_of_postgresql_15():
+    assert list(map(stemmer("english"), ["added", "universities", "organizations"])) == ["ad", "univers", "organ"]
