@@ -12,12 +12,13 @@ import operator
 import re
 import struct
 from collections.abc import Callable
+from contextvars import ContextVar
 from decimal import ROUND_HALF_UP, Decimal, InvalidOperation
 from typing import Any, TypeVar
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import new_context
-from exdbsql.schema.base.overrides import Overrides, active_overrides, overridable, overriding
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
 from exdbsql.schema.values.float_digits import double_for_real
@@ -40,6 +41,8 @@ NUMERIC_MAX_PRECISION = 1000
 NUMERIC_MAX_SCALE = 1000
 
 T = TypeVar("T")
+
+_reads_any_digits = ContextVar("reads_any_digits", default=False)
 
 _INTEGER_TEXT = re.compile(
     r"\s*([+-]?)(?:(\d+(?:_\d+)*)|(0[xX](?:_?[0-9a-fA-F])+|0[oO](?:_?[0-7])+|0[bB](?:_?[01])+))\s*"
@@ -189,7 +192,9 @@ def read_numeric(text: str) -> Decimal:
     Python also reads the digits and spaces of other scripts. They raise DataError 22P02.
     """
     if not text.isascii():
-        raise unreadable("numeric", text)
+        if not _reads_any_digits.get():
+            raise unreadable("numeric", text)
+        text = str(Decimal(text))
     value = parse_json_number(text)
     if value.adjusted() - len(text) < NUMERIC_MIN_EXPONENT:
         mantissa, _, exponent = text.lower().partition("e")
@@ -203,10 +208,13 @@ def with_any_digits(function: Callable[..., T], *arguments: Any) -> T:
     try:
         return function(*arguments)
     except DataError as error:
-        if error.sqlstate != sqlstate.INVALID_TEXT_REPRESENTATION or active_overrides():
+        if error.sqlstate != sqlstate.INVALID_TEXT_REPRESENTATION:
             raise
-    with overriding(Overrides({read_numeric: lambda text: without_exponent(parse_json_number(str(Decimal(text))))})):
+    token = _reads_any_digits.set(True)
+    try:
         return function(*arguments)
+    finally:
+        _reads_any_digits.reset(token)
 
 
 def _check_script(name: str, text: str) -> None:
