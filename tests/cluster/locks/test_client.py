@@ -1,0 +1,32 @@
+"""When a lock client may report a grant (R16)."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from exdbsql.cluster.locks import messages
+from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.table import GRANTED, LockRequest
+from exdbsql.cluster.locks.weak import WeakLocks
+from exdbsql.cluster.replica.lock_epochs import NO_EPOCH
+from exdbsql.schema.base.lock_modes import FOR_UPDATE
+
+
+@pytest.mark.parametrize(
+    ("applied", "term", "first_epoch", "is_granted"),
+    [(10, 1, (1, 5), True), (9, 1, NO_EPOCH, False), (10, 2, NO_EPOCH, False), (10, 1, (1, 6), False)],
+    ids=["reached", "behind", "entries of a later term", "ended epoch"],
+)
+def test_a_grant_needs_the_log_of_its_server(applied, term, first_epoch, is_granted):
+    log = SimpleNamespace(applied=lambda: applied, term=lambda: term, first_epoch=lambda: first_epoch)
+    sent, outcomes = [], []
+    client = LockClient(0, lambda message, is_urgent: sent.append(message[0]), log, WeakLocks())
+    request = LockRequest((0, 1), ("row", 1), {1}, FOR_UPDATE)
+    request.notify = outcomes.append
+    client.connect((1, 5))
+    client.acquire(request)
+    client.receive((messages.OUTCOME, 1, 1, GRANTED, 10))
+    client.advance()
+    assert (outcomes, client.holds(request)) == ([GRANTED] * is_granted, is_granted)
+    client.connect((2, 1))
+    assert sent[-1] == (messages.RECLAIM if is_granted else messages.ACQUIRE)
