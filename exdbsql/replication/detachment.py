@@ -17,7 +17,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.node_local_rows import another_origin, is_recorded, successors
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, merged
+from exdbsql.engine.mvcc.version_vectors import Dots, covers, merged
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.commits import PreparedCommit, changes_of, reserve
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
@@ -254,14 +254,17 @@ class KeptTables:
                 prepared.reserved_in += reserve(moved, prepared, engine.links)
 
     def _move(self, old: TableStore, store: TableStore) -> None:
-        """Rows that were written meanwhile stay."""
+        """Rows that were written meanwhile stay, unless an exchange has brought a version that `old` has replaced."""
         engine = self._engine
         with engine.commit_lock:
-            there = store.rows if store.distributed is None else {**store.rows, **store.distributed.by_key}
-            rows = {key: row for key, row in old.rows.items() if key not in there}
-            dots = []
-            if old.distributed is not None:
-                keyed = [(key, dot) for key, dot in old.distributed.by_key.items() if key not in there]
+            rows: dict[Key, Row | None]
+            if store.distributed is None or old.distributed is None:
+                rows, dots = {key: row for key, row in old.rows.items() if key not in store.rows}, []
+            else:
+                known, by_key = old.distributed.vector, old.distributed.by_key
+                newer = {key for key, dot in store.distributed.by_key.items() if not covers(known, dot)}
+                rows = {key: old.rows.get(key) for key in (*old.rows, *store.rows) if key not in newer}
+                keyed = [(key, dot) for key, dot in by_key.items() if key not in newer]
                 dots = [(store, sorted(keyed, key=lambda one: one[1]))]
             engine.publish([(store, rows)], engine.head[1], dots)
             if store.distributed is not None and old.distributed is not None:

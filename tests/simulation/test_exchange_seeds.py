@@ -54,7 +54,7 @@ def test_a_broken_rule_is_found(broken: str, first: int, says: str) -> None:
         ("vector-of-what-was-dropped", 0, "covers"),
         ("vector-without-its-last-row", 0, "covers"),
         ("conflicts-passed-over", 0, "covers"),
-        ("rest-taken-for-all", 176, "covers"),
+        ("rest-taken-for-all", 293, "still set aside"),
         ("last-change-is-overlooked", 0, "covers"),
         ("compacted-too-far", 0, "covers"),
         ("deleted-without-a-trace", 0, "gave that no dot"),

@@ -87,6 +87,24 @@ def tombstones(database):
     return {name: exchange.tombstones(name) for name in exchange.distributed_tables()}
 
 
+def ship(source, target):
+    exchange = target.engine.exchange
+    shipments = list(source.engine.exchange.read_changes(exchange.vectors(["d"])))
+    run_steps(exchange.prepare("exchange", [(source.node_id, shipments)]))
+    run_steps(exchange.finish("exchange", True))
+
+
+def test_older_versions_that_arrive_during_a_replay_do_not_replace_kept_rows(cluster):
+    cluster.away.execute("INSERT INTO d VALUES (1, 'old'), (2, 'old')")
+    ship(cluster.absent, cluster.witness)
+    run(cluster.away, "UPDATE d SET note = 'new'; DELETE FROM d WHERE id = 2")
+    cluster.present.execute("INSERT INTO d VALUES (3, 'theirs')")
+    cluster.absent.replication._kept.set_aside()
+    ship(cluster.witness, cluster.absent)
+    cluster.absent.replication.synchronised()
+    assert sorted(cluster.away.execute("TABLE d").fetchall()) == [(1, "new"), (3, "theirs")]
+
+
 REPLACE_NOTE = "ALTER TABLE {0} DROP note; ALTER TABLE {0} ADD note text"
 
 
@@ -102,21 +120,15 @@ def test_a_replay_does_not_apply_ddl_to_rows_that_were_written_after_it(cluster,
 
 @pytest.mark.parametrize("more", ["", "; ALTER TABLE d DROP CONSTRAINT d_pkey"])
 def test_a_later_exchange_ships_converted_rows_and_tombstones(cluster, more):
-    def ship():
-        target = cluster.witness.engine.exchange
-        shipments = list(cluster.absent.engine.exchange.read_changes(target.vectors(["d"])))
-        run_steps(target.prepare("exchange", [(2, shipments)]))
-        run_steps(target.finish("exchange", True))
-
     cluster.away.execute("INSERT INTO d VALUES (1, 'dropped')")
-    ship()
+    ship(cluster.absent, cluster.witness)
     cluster.leave()
     run(cluster.away, "INSERT INTO d VALUES (2, 'dropped'); DELETE FROM d WHERE id = 1")
     run(cluster.origin, REPLACE_NOTE.format("d") + more)
     with pytest.raises(exdb.ConflictError):
-        ship()
+        ship(cluster.absent, cluster.witness)
     cluster.come_back()
-    ship()
+    ship(cluster.absent, cluster.witness)
     assert cluster.present.execute("TABLE d").fetchall() == [(2, None)]
 
 
