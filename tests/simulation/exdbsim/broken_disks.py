@@ -13,8 +13,8 @@ def sends_before_it_saves(replica: Replica) -> None:
     core, late = replica.core, list[tuple[int, Save]]()
     take = core.persistence.take
 
-    def patched(*, last: bool = False) -> Save | None:
-        save = take(last=last)
+    def patched(outcomes, *, last: bool = False) -> Save | None:
+        save = take(outcomes, last=last)
         if save is not None:
             late.append((core.now, save))
         if core.phase == LEFT or not late or late[0][0] == core.now:
@@ -42,8 +42,8 @@ def takes_all_it_holds_for_committed(replica: Replica) -> None:
     saving = replica.core.persistence
     take = saving.take
 
-    def patched(*, last: bool = False) -> Save | None:
-        save = take(last=last)
+    def patched(outcomes, *, last: bool = False) -> Save | None:
+        save = take(outcomes, last=last)
         return save and save._replace(committed=replica.core.log.last_index)
 
     saving.take = patched  # type: ignore[method-assign]
@@ -80,10 +80,10 @@ def saves_while_recovering(replica: Replica) -> None:
     """R6: a crash while it recovers ends the recovery of a node with a disk."""
     core, take = replica.core, replica.core.persistence.take
 
-    def patched(*, last: bool = False) -> Save | None:
+    def patched(outcomes, *, last: bool = False) -> Save | None:
         before, core.holds_what_it_promised = core.holds_what_it_promised, core.cluster != 0
         try:
-            return take(last=last)
+            return take(outcomes, last=last)
         finally:
             core.holds_what_it_promised = before
 
