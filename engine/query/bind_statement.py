@@ -18,7 +18,9 @@ from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, ou
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
 from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated
 from exdbsql.engine.query.rules import optimise
+from exdbsql.engine.query.rules.common import Part
 from exdbsql.engine.query.rules.lock_check import keeping_locks
+from exdbsql.engine.query.rules.single_use_tables import merged_tables, without_single_use_tables
 from exdbsql.engine.query.rules.unused_outputs import without_unused_outputs
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -38,7 +40,7 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
     if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
         results = () if context.variables is None else context.variables.results
         plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None), results))
-        optimised = optimise(without_unused_outputs(plan) if context.has_queries_in_from else plan, statistics)
+        optimised = optimise(_pruned(plan, context), statistics)
         if context.variables is not None and context.variables.variables.row_limit:
             optimised = without_needless_limit(optimised, database)
         bound = BoundStatement("select", query=keeping_locks(plan, optimised), columns=output_columns(plan))
@@ -80,17 +82,30 @@ def _with_changes(tree: syntax.Statement, context: StatementContext, statistics:
     tables = CommonTables(context)
     queries = tables.define(tree.with_, QueryBinder(context), None, _change)
     ctes = tuple((table.number, table.part) for table in tables.made)
-    parts: list[tuple[int, Plan | Change]] = []
-    for number, part in ctes:
-        part = collate_statement(context, part, ctes)
-        parts.append((number, optimise(part, statistics) if isinstance(part, Plan) else _optimised(part, statistics)))
+    collated = {number: collate_statement(context, part, ctes) for number, part in ctes}
+    main: Plan | Change
     if isinstance(tree, syntax.Query):
-        plan = collate_statement(context, settle(context, queries.body(tree, None)), ctes)
-        return BoundStatement("select", optimise(plan, statistics), None, output_columns(plan), tuple(parts))
-    assert isinstance(tree, syntax.Change)
-    change = _optimised(collate_statement(context, _change(tree, queries), ctes), statistics)
-    columns = change.returning.columns if change.returning is not None else ()
-    return BoundStatement(type(change).__name__.lower(), None, change, columns, tuple(parts))
+        main = settle(context, queries.body(tree, None))
+    else:
+        assert isinstance(tree, syntax.Change)
+        main = _change(tree, queries)
+    kept, main = merged_tables(collated, collate_statement(context, main, ctes))
+    parts: list[tuple[int, Plan | Change]] = []
+    for number, part in kept.items():
+        part = _pruned(part, context)
+        parts.append((number, optimise(part, statistics) if isinstance(part, Plan) else _optimised(part, statistics)))
+    main = _pruned(main, context)
+    if isinstance(main, Plan):
+        return BoundStatement("select", optimise(main, statistics), None, output_columns(main), tuple(parts))
+    columns = main.returning.columns if main.returning is not None else ()
+    return BoundStatement(type(main).__name__.lower(), None, _optimised(main, statistics), columns, tuple(parts))
+
+
+def _pruned(part: Part, context: StatementContext) -> Part:
+    """Apply the rules that must see all readers of a common table or subquery."""
+    if not context.has_queries_in_from:
+        return part
+    return keeping_locks(part, without_unused_outputs(without_single_use_tables(part)))
 
 
 def _change(node: syntax.Change, queries: QueryBinder) -> Change:
@@ -137,10 +152,7 @@ def _optimised(change: Change, statistics: DatabaseStatistics) -> Change:
     elif isinstance(change, Insert):
         if (conflict := change.conflict) and conflict.new_row:
             conflict = replace(conflict, new_row=planned(conflict.new_row), condition=condition(conflict.condition))
-        source = change.source
-        if isinstance(source, Project):
-            source = keeping_locks(source, without_unused_outputs(source))
-        change = replace(change, source=source, conflict=conflict)
+        change = replace(change, conflict=conflict)
     if change.returning is not None:
         change = replace(change, returning=replace(change.returning, exprs=planned(change.returning.exprs)))
     return replace(change, source=optimise(change.source, statistics))

@@ -227,7 +227,9 @@ class ExpressionBinder:
         if arg.type is None:
             _, target = operators.unify(self.context, node, [low, high], "BETWEEN")
             arg = operators.resolved(self.context, node, arg, target or TEXT, COMPARE)
-        if node.symmetric:
+        if once.must_be_repeated(arg, low, high):
+            inside = self._between(node, arg, low, high)
+        elif node.symmetric:
             inside = once.all_evaluated_once([arg, low, high], lambda operands: self._between(node, *operands))
         else:
             inside = once.evaluated_once(arg, lambda operand: self._between(node, operand, low, high))
@@ -273,6 +275,8 @@ class ExpressionBinder:
         compared, values = pairs[0][0], [value for _, value in pairs]
         if any(other is not compared and other != compared for other, _ in pairs):
             return self._in_by_comparisons(node, arg, items)
+        if listed is None and once.must_be_repeated(arg):
+            return self._in_with_volatile(compared, values)
         found = InList(BOOLEAN, arg.nullable or any(v.nullable for v in values), compared, tuple(values))
         return found if listed is None else literal_lists.in_items(self.context, listed, found)
 
@@ -304,7 +308,17 @@ class ExpressionBinder:
             parts = [operators.comparison(self.context, place, "==", operand, item) for place, item in pairs]
             return Logical(BOOLEAN, any(p.nullable for p in parts), "or", tuple(parts))
 
-        return once.evaluated_once(arg, any_of)
+        is_repeated = once.must_be_repeated(arg) and used_rels(tuple(items))
+        return any_of(arg) if is_repeated else once.evaluated_once(arg, any_of)
+
+    def _in_with_volatile(self, arg: Expr, items: list[Expr]) -> Expr:
+        """Two or more items without columns of this query share a value of `arg`. Each other item gets its own."""
+        own = self.scope.rels()
+        fixed = tuple(item for item in items if used_rels(item).isdisjoint(own))
+        groups = [fixed] if len(fixed) > 1 else []
+        groups += [(item,) for item in items if len(fixed) < 2 or not used_rels(item).isdisjoint(own)]
+        tests = tuple(InList(BOOLEAN, any(e.nullable for e in (arg, *group)), arg, group) for group in groups)
+        return tests[0] if len(tests) == 1 else Logical(BOOLEAN, any(e.nullable for e in tests), "or", tests)
 
     def in_query(self, node: syntax.Expression, operand: syntax.Expression, query: syntax.Query) -> Expr:
         plan = self.query(query)

@@ -87,6 +87,7 @@ class FromBinder:
         cte = self.queries.ctes.get(node.parts[0]) if len(node.parts) == 1 else None
         if cte is not None:
             self.add(node, alias, rel, cte.readable_columns(self.context, node))
+            self.context.has_queries_in_from = True
             return cte.scan(rel, alias)
         if (transition := transition_table(self, node, alias, rel)) is not None:
             return transition

@@ -255,6 +255,8 @@ def with_locks(plan: Plan, locks: tuple[RowLock, ...]) -> Plan:
     skips = any(lock.skips for lock in locks)
     if skips and isinstance(plan, LimitWithTies):
         raise NotSupportedError("SKIP LOCKED and WITH TIES options cannot be used together")
+    if isinstance(plan, LimitWithTies):
+        return replace(plan, child=Limit(plan.child, None, None, locks))
     if isinstance(plan, Limit) and (skips or plan.offset is not None):
         return replace(plan, locks=locks)
     return Limit(plan, None, None, locks)

@@ -3,14 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from operator import eq, ge, gt, le, lt, ne
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder import operator_calls, rows, structures, texts
+from exdbsql.engine.query.binder.volatile_inputs import with_value
 from exdbsql.engine.query.functions.conversions import compared_as
 from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.ir.expressions import Call, Case, Column, Const, Expr, IsNull, Not, Quantified, null, true
-from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Plan, Project, output_columns
+from exdbsql.engine.query.ir.plan import (
+    CteScan,
+    Derived,
+    OneRow,
+    OutputColumn,
+    Plan,
+    Project,
+    ProjectSet,
+    With,
+    output_columns,
+    used_rels,
+)
+from exdbsql.engine.query.ir.volatility import differs_per_row, has_effects
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.context import COMPARE
@@ -52,16 +66,24 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
     plan = binder.query(query)
     if op is not None and not rows.is_row(node.left):
         binder.one_column(plan, query)
-        (arg,), plan = comparable_with_query(context, node, op, [_left(binder, node)], plan)
-        return Quantified(BOOLEAN, True, op, arg, plan, node.is_all)
+        left = [_left(binder, node)]
+        if not differs_per_row(left[0]) or ((op, node.is_all) == ("==", False) and not used_rels(plan)):
+            (arg,), plan = comparable_with_query(context, node, op, left, plan)
+            return Quantified(BOOLEAN, True, op, arg, plan, node.is_all)
+    else:
+        left = [_left(binder, node)] if op is None else rows.values(binder, node.left, None)
     plan, rel = settle(context, plan), context.new_rel()
     right: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(output_columns(plan))]
-    left = [_left(binder, node)] if op is None else rows.values(binder, node.left, None)
     if len(left) != len(right):
         message = f"subquery has too {'many' if len(right) > len(left) else 'few'} columns"
         raise context.error(node, message, sqlstate.SYNTAX_ERROR)
     test = _applied(binder, node, left[0], right[0]) if op is None else rows.compared(binder, node, op, left, right)
-    return _for_each(node, Derived(rel, plan, "any", len(right)), test)
+    if has_effects(plan) and not used_rels(plan):  # The tests may run many times, but the subquery runs once.
+        table = context.new_cte()
+        rows_once = CteScan(rel, table, "any", len(right), is_materialized=True)
+        found = _for_each(node, rows_once, test, is_repeated=differs_per_row(test))
+        return replace(found, plan=With(((table, "any", plan),), found.plan))
+    return _for_each(node, Derived(rel, plan, "any", len(right)), test, is_repeated=differs_per_row(test))
 
 
 def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
@@ -74,11 +96,7 @@ def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
     if element is None:
         raise context.error(node.right, "op ANY/ALL (array) requires array on right side", sqlstate.WRONG_OBJECT_TYPE)
     if op is None:
-        rel = context.new_rel()
-        elements = Call(element, items.nullable, "unnest", "unnest({0})", (items,), names=(("unnest", arrays.unnest),))
-        test = _applied(binder, node, left, Column(element, True, rel, 0, "element"))
-        found = _for_each(node, FunctionScan(rel, (elements,), (1,), "any", False), test)
-        return Case(BOOLEAN, True, ((IsNull(BOOLEAN, False, items, True), found),), null(BOOLEAN))
+        return _of_elements(binder, node, left, items)
     if left.type is None:
         left = operators.resolved(context, node, left, element, COMPARE)
     a, b = operators.operand_types(context, node, op, left, Const(element, True, None))
@@ -89,6 +107,20 @@ def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
     return Call(BOOLEAN, True, f"{op} {'ALL' if node.is_all else 'ANY'}", template, args, strict=False, names=names)
 
 
+def _of_elements(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
+    """Apply an operator other than a comparison to each element. A NULL array gives one test, which is NULL."""
+    context, element, is_repeated = binder.context, items.known_type.element, differs_per_row((left, items))
+    source: Plan = OneRow()
+    if differs_per_row(left):
+        source, left = with_value(source, left, context)
+    source, items = with_value(source, items, context)
+    rel, template = context.new_rel(), "([(None,)] if {0} is None else unnest({0}))"
+    elements = Call(element, False, "unnest", template, (items,), strict=False, names=(("unnest", arrays.unnest),))
+    test = _applied(binder, node, left, Column(element, True, rel, 0, "element"))
+    test = Case(BOOLEAN, True, ((IsNull(BOOLEAN, False, items, True), test),), null(BOOLEAN))
+    return _for_each(node, ProjectSet(rel, source, (elements,)), test, is_repeated=is_repeated)
+
+
 def _applied(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, right: Expr) -> Expr:
     test = operator_calls.applied(binder, syntax.Operator(node.start, node.op, node.left, node.left), left, right)
     if test.type != BOOLEAN:
@@ -96,7 +128,7 @@ def _applied(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, righ
     return test
 
 
-def _for_each(node: syntax.Quantified, source: Plan, test: Expr) -> Expr:
+def _for_each(node: syntax.Quantified, source: Plan, test: Expr, *, is_repeated: bool) -> Quantified:
     """``true = ANY (SELECT test FROM source)``, or ALL."""
     tests = Project(source, (test,), (OutputColumn("test", BOOLEAN, test.nullable),), 1)
-    return Quantified(BOOLEAN, True, "==", true(), tests, node.is_all)
+    return Quantified(BOOLEAN, True, "==", true(), tests, node.is_all, is_repeated)

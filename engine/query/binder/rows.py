@@ -26,7 +26,12 @@ from exdbsql.engine.query.ir.plan import Plan, output_columns, rewrite
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.library.row_order import ordered_as
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.single_evaluation import all_evaluated_once, evaluated_once, may_be_repeated
+from exdbsql.engine.query.semantics.single_evaluation import (
+    all_evaluated_once,
+    evaluated_once,
+    may_be_repeated,
+    must_be_repeated,
+)
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
@@ -154,7 +159,7 @@ def in_list(binder: ExpressionBinder, node: syntax.InList) -> Expr:
     for item, right in items:
         check_widths(binder, item, left, right)
     listed = literal_lists.find(binder.context, "tuples", node.items)
-    if listed is not None and all(part.type is not None for part in left):
+    if listed is not None and all(part.type is not None for part in left) and not must_be_repeated(*left):
         pairs = [
             [operators.comparable(binder.context, item, "==", a, b) for a, b in zip(left, right, strict=True)]
             for item, right in items
@@ -166,7 +171,7 @@ def in_list(binder: ExpressionBinder, node: syntax.InList) -> Expr:
         equal = [compared(binder, item, "==", row, right) for item, right in items]
         return equal[0] if len(equal) == 1 else Logical(BOOLEAN, any(e.nullable for e in equal), "or", tuple(equal))
 
-    return all_evaluated_once(left, any_equal) if len(items) > 1 else any_equal(left)
+    return all_evaluated_once(left, any_equal) if len(items) > 1 and not must_be_repeated(*left) else any_equal(left)
 
 
 def compared(binder: ExpressionBinder, node: syntax.Expression, op: str, left: list[Expr], right: list[Expr]) -> Expr:

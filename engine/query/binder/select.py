@@ -78,7 +78,7 @@ class SelectBinder:
         having = None
         if node.having is not None:
             having = ExpressionBinder(context, scope, self._queries, "HAVING", grouping).condition(node.having)
-        ordering, grouping.in_sort_keys = OrderBinder(context), True
+        ordering, grouping.in_sort_keys, sets.in_keys = OrderBinder(context), True, True
         order = ordering.over_outputs(node.order, binder, outputs)
         distinct_on = [ordering.place(key, binder, outputs, "DISTINCT ON") for key in node.distinct_on]
         windows.check(binder)
@@ -148,7 +148,7 @@ class SelectBinder:
             return _in_order(Distinct(_project(plan, outputs, sets)), order, ())
         keys = list(dict.fromkeys((*(key.index for key in order), *distinct_on)))
         if sets.used_in([outputs[at].expr for at in keys]):
-            plan = _expanded(plan, outputs, sets)
+            plan = _expanded(plan, [o for at, o in enumerate(outputs) if at in keys or sets.used_in([o.expr])], sets)
         if not order or not has_late_outputs(outputs, keys, sets):
             return _in_order(_project(plan, outputs, sets), order, distinct_on)
         for output in (outputs[at] for at in keys if outputs[at].expr.type is None):
@@ -156,7 +156,7 @@ class SelectBinder:
         early = SortInput(plan, outputs, keys, sets)
         order = [replace(key, index=keys.index(key.index)) for key in order]
         plan = _in_order(early.project, order, [keys.index(at) for at in distinct_on])
-        if not sets.used_in([output.expr for output in outputs]):
+        if not (limits.with_ties or sets.used_in([output.expr for output in outputs])):
             plan = limits.without_offset().applied(plan, order)
         return _project(early.stream(plan), outputs, sets)
 

@@ -11,6 +11,13 @@ from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics.context import StatementContext
 
 
+def with_value(rows: Plan, expr: Expr, context: StatementContext) -> tuple[Plan, Expr]:
+    """A stream that computes `expr` once for each of `rows`, and the column that has the value."""
+    rel = context.new_rel()
+    rows = ProjectSet(rel, rows, (Call(expr.type, False, "input", "[({0},)]", (expr,), strict=False),))
+    return rows, Column(expr.type, expr.nullable, rel, 0, "input")
+
+
 def with_volatile_inputs(plan: Plan, context: StatementContext) -> Plan:
     """The groups of `plan`, over rows that carry the volatile values as further relations."""
     if not isinstance(plan, (Aggregate, GroupingSets)) or not differs_per_call((plan.keys, plan.calls)):
@@ -23,9 +30,8 @@ def with_volatile_inputs(plan: Plan, context: StatementContext) -> Plan:
             return expr
         if condition is not None:
             expr = Case(expr.type, True, ((condition, expr),), null(expr.type))
-        rel = context.new_rel()
-        rows = ProjectSet(rel, rows, (Call(expr.type, False, "input", "[({0},)]", (expr,), strict=False),))
-        return Column(expr.type, expr.nullable, rel, 0, "input")
+        rows, column = with_value(rows, expr, context)
+        return column
 
     def restated(call: AggregateCall) -> AggregateCall:
         condition = call.condition and carried(call.condition)

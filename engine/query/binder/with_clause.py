@@ -1,7 +1,7 @@
 """Binds common table expressions (CTEs), including recursive, correlated and data-modifying ones.
 
-A CTE is computed once, with or without MATERIALIZED. An unread CTE is computed only if it modifies data. SEARCH, CYCLE
-and mutual recursion are not supported.
+A CTE is computed once, unless `rules.single_use_tables` merges it into its reader. An unread CTE is computed only if it
+modifies data. SEARCH, CYCLE and mutual recursion are not supported.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ class CommonTable:
     number: int
     columns: tuple[OutputColumn, ...] | None
     table_rel: int | None = None
+    is_materialized: bool = False
 
     def readable_columns(self, context: StatementContext, node: syntax.TableRef) -> tuple[OutputColumn, ...]:
         """The columns for a reference in FROM."""
@@ -45,7 +46,7 @@ class CommonTable:
 
     def scan(self, rel: int, alias: str) -> Plan:
         """The plan node for a reference in FROM."""
-        return CteScan(rel, self.number, alias, len(self.columns or ()), self.table_rel)
+        return CteScan(rel, self.number, alias, len(self.columns or ()), self.table_rel, self.is_materialized)
 
 
 @dataclass(slots=True)
@@ -147,7 +148,7 @@ class CommonTables:
             plan = settle(self.context, queries.bind(query, parent))
         table_rel = self.context.new_rel() if used_rels(plan) else None
         self.made.append(BoundTable(number, cte.name, plan, table_rel))
-        return CommonTable(number, self._columns(cte, output_columns(plan)), table_rel)
+        return CommonTable(number, self._columns(cte, output_columns(plan)), table_rel, bool(cte.materialized))
 
     def _columns(
         self, cte: syntax.CommonTable, columns: Sequence[OutputColumn], *, nullable: bool = False

@@ -7,10 +7,11 @@ against NOT NULL and CHECK before it is written. The table's own code checks uni
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_column, is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.part_order import parts_in_order
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Column, Expr
@@ -90,22 +91,21 @@ class ChangeCompiler:
             return self._change_row(only)
         if any(isinstance(change, Insert) and reads_tables(change.conflict) for change in bound.changes):
             use_statement_reads(self.module, bound)  # ON CONFLICT runs between the writes.
-        for number, part in bound.tables:
-            if isinstance(part, Plan):
-                self.rows.define_common_table(number, part)
-            else:
-                result = self._change(part)
-                if part.returning is not None:
-                    self.module.common_tables[number] = self.frame.assign(f"cte_{number}", result)
-        if bound.change is not None:
-            result = self._change(bound.change)
-        else:
-            assert bound.query is not None
-            result = self.rows.rows(bound.query, self.frame)
-        if only is None:
-            result = self.frame.assign("result", result)
+        result = self._parts(self._change) if only is None else self._change(only)
         self.frame.lines += self.writes
         self.frame.add("txn.end_statement()")
+        return result
+
+    def _parts(self, emit: Callable[[Change], str]) -> str:
+        """Compile the common tables and the main statement, and return the variable of the result."""
+        for number, part in parts_in_order(self._bound):
+            if number is None:
+                code = self.rows.rows(part, self.frame) if isinstance(part, Plan) else emit(part)
+                result = code if code.isidentifier() else self.frame.assign("result", code)
+            elif isinstance(part, Plan):
+                self.rows.define_common_table(number, part)
+            else:
+                self.module.common_tables[number] = self.frame.assign(f"cte_{number}", emit(part))
         return result
 
     # A statement that changes at most one row cannot see its own changes, so it needs no intermediate lists.

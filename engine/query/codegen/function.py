@@ -12,6 +12,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.module import Module, indented
+from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.triggered_changes import TriggeredChangeCompiler
@@ -47,7 +48,7 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     if isinstance(bound.change, (Update, Delete)):
         rows.streams.scans.expect_change(bound.change.source)
     if bound.changes:
-        is_row_by_row = bound.has_triggers or calls_volatile
+        is_row_by_row = bound.has_triggers or calls_volatile or may_change_a_row_twice(bound)
         result = (TriggeredChangeCompiler if is_row_by_row else ChangeCompiler)(module, rows).compile(bound)
     else:
         assert bound.query is not None

@@ -264,7 +264,7 @@ class RowsCompiler:
         offset = "None" if plan.offset is None else frame.assign("offset", self._count(plan.offset, "OFFSET", frame))
         limit = frame.assign("limit", self._count(plan.limit, "LIMIT", frame))
         with only_if(f"{limit} != 0", frame):
-            rows = self.rows(plan.child, frame)
+            rows = self.iterators.iterator(plan.child, frame)
         return f"(first_with_ties({rows}, {limit}, {offset}, {plan.keys!r}) if {limit} != 0 else [])"
 
     def generator(self, plan: Project, frame: Frame) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.deferral import computed_once
@@ -66,7 +67,11 @@ class SetCompiler:
         clauses = self.streams.stream(plan.child, frame, once=once)
         code = self._rows(plan, (1,) * len(plan.calls), frame)
         rows = self.streams.iterable(code, plan.calls, frame)
-        return [*clauses, f"for {self.streams.variable(plan.rel, 'item', frame)} in {rows}"]
+        item = self.streams.variable(plan.rel, "item", frame)
+        if not plan.discarded:
+            return [*clauses, f"for {item} in {rows}"]
+        loop = f"for {item} in {self.module.bind('chain', chain)}({rows}, (None,))"
+        return [*clauses, loop, f"if ({item} is not None or not {self.streams.rows.tuple_of(plan.discarded, frame)})"]
 
     # grouping sets
 

@@ -172,7 +172,10 @@ class SubqueryCompiler:
 
     def quantified(self, expr: Quantified, compiler: ExpressionCompiler) -> str:
         """``op ANY`` and ``op ALL``."""
-        if expr.plan in self.module.pipelined:
+        if expr.is_repeated:
+            tests = partial(self.rows.iterators.iterator, expr.plan)
+            values = f"map(itemgetter(0), {self._correlated(expr.plan, compiler.frame, 'any_tests', tests)})"
+        elif expr.plan in self.module.pipelined:
             values = f"map(itemgetter(0), {self.call(expr.plan, compiler.frame, 'any_rows', '{0}')})"
         else:
             values = self.call(expr.plan, compiler.frame, "any_query", "list(map(itemgetter(0), {0}))")

@@ -11,7 +11,7 @@ from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
 from exdbsql.engine.query.ir.expressions import Call
-from exdbsql.engine.query.ir.plan import CteScan, Plan, Values, walk
+from exdbsql.engine.query.ir.plan import Plan, Values, walk
 from exdbsql.engine.query.ir.statements import (
     BoundStatement,
     Change,
@@ -51,21 +51,7 @@ class TriggeredChangeCompiler(ChangeCompiler):
             frame.add(f"{self.statement}.reads = {module.reader}")
         if bound.change is not None:
             frame.add(f"{self.statement}.begin({self._targets[id(bound.change)]})")
-        # As in PostgreSQL, the changes whose results nothing reads run last, in reverse order.
-        read = {node.cte for node in walk(as_tuple((bound.query, bound.change, bound.tables))) if type(node) is CteScan}
-        unread = [part for number, part in bound.tables if number not in read and not isinstance(part, Plan)]
-        for number, part in bound.tables:
-            if isinstance(part, Plan):
-                self.rows.define_common_table(number, part)
-            elif number in read:
-                module.common_tables[number] = self._run(part)
-        if bound.change is not None:
-            result = self._run(bound.change)
-        else:
-            assert bound.query is not None
-            result = frame.assign("result", self.rows.rows(bound.query, frame))
-        for part in reversed(unread):
-            self._run(part)
+        result = self._parts(self._run)
         frame.add(f"{self.statement}.finish()")
         frame.lines[:] = [f"with {self._opening()} as {self.statement}:", *indented(frame.lines)]
         return result

@@ -255,12 +255,16 @@ class InSubquery(Expr):
 
 @immutable
 class Quantified(Expr):
-    """``arg op ANY (plan)`` or ALL."""
+    """``arg op ANY (plan)`` or ALL.
+
+    With `is_repeated`, the plan holds a volatile operand of the outer query. It runs each time, even if uncorrelated.
+    """
 
     op: str
     arg: Expr
     plan: Plan
     every: bool
+    is_repeated: bool = False
 
 
 @immutable

@@ -156,6 +156,7 @@ class CteScan(Plan):
     alias: str
     width: int
     table_rel: int | None = None
+    is_materialized: bool = False
 
 
 @immutable
@@ -190,11 +191,15 @@ class ParamRows(Plan):
 
 @immutable
 class ProjectSet(Plan):
-    """Set-returning functions in a select list, as relation `rel`. Each input row repeats for the longest result."""
+    """Set-returning functions in a select list, as relation `rel`. Each input row repeats for the longest result.
+
+    `discarded` is computed after the last repetition of each input row, only for its effects.
+    """
 
     rel: int
     child: Plan
     calls: tuple[Expr, ...]
+    discarded: tuple[Expr, ...] = ()
 
 
 @immutable

@@ -8,7 +8,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, Param, RowSubquery, ScalarSubquery, null
+from exdbsql.engine.query.ir.expressions import (
+    Call,
+    Clock,
+    Const,
+    Expr,
+    Param,
+    Quantified,
+    RowSubquery,
+    ScalarSubquery,
+    null,
+)
 from exdbsql.engine.query.ir.plan import (
     AggregateCall,
     CteScan,
@@ -105,7 +115,7 @@ def differs_per_row(value: Any) -> bool:
 
 
 def _without_fixed_subquery(expr: Expr) -> Expr | None:
-    plan = getattr(expr, "plan", None)
+    plan = None if isinstance(expr, Quantified) and expr.is_repeated else getattr(expr, "plan", None)
     if plan is None or used_rels(plan) or differs_per_call((getattr(expr, "arg", None), getattr(expr, "args", None))):
         return None
     return null()

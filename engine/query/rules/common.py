@@ -5,14 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Sequence
 from dataclasses import replace
 from operator import is_
-from typing import Any, Protocol, TypeAlias
+from typing import Any, Protocol, TypeAlias, TypeVar
 
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Plan, Scan, holds_plan
+from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.table import IndexDef, Table
+
+Part = TypeVar("Part", bound=Plan | Change)
 
 
 class Statistics(Protocol):
@@ -78,3 +81,12 @@ def map_plans(value: Any, change: Callable[[Plan], Plan]) -> Any:
     if changes:
         value = replace(value, **changes)
     return change(value) if isinstance(value, Plan) else value
+
+
+def map_part(part: Any, change: Callable[[Plan], Plan]) -> Any:
+    """Like `map_plans`, but also for a change and its clauses."""
+    if type(part) is tuple:
+        return tuple(map_part(item, change) for item in part)
+    if names := STATEMENT_FIELDS.get(type(part)):
+        return replace(part, **{name: map_part(getattr(part, name), change) for name in names})
+    return map_plans(part, change)

@@ -24,6 +24,7 @@ from exdbsql.engine.query.ir.plan import (
     GroupingSets,
     Join,
     Limit,
+    LimitWithTies,
     OneRow,
     Plan,
     Project,
@@ -76,7 +77,7 @@ class Pipelining:
             self._wanted = node.limit if isinstance(node, Limit) else None
             if isinstance(node, With):
                 self._define(node)
-            elif isinstance(node, Limit) and node.limit is not None:
+            elif isinstance(node, (Limit, LimitWithTies)) and node.limit is not None:
                 self._visit(node.child)
             elif isinstance(node, (Exists, Quantified, InSubquery)) and _stops_at_match(node):
                 self._visit(node.plan)

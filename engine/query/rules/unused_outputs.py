@@ -3,7 +3,7 @@
 Such an output then costs nothing and cannot fail. It becomes NULL, so all columns keep their positions. Volatile and
 user-defined functions still run, and subqueries still lock their rows.
 
-The rule must see every reader, so it applies to whole queries and to the source of an INSERT.
+The rule must see every reader, so it applies to whole queries and changes.
 """
 
 from __future__ import annotations
@@ -13,13 +13,14 @@ from dataclasses import replace
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Param, null
 from exdbsql.engine.query.ir.plan import Cut, Derived, Limit, Plan, Project, Sort, With, rewrite, walk
+from exdbsql.engine.query.ir.statements import as_tuple
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.rules.common import map_plans
+from exdbsql.engine.query.rules.common import Part, map_part
 
 
-def without_unused_outputs(plan: Plan) -> Plan:
-    """The plan of a whole query without such outputs."""
-    nodes = list(walk(plan))
+def without_unused_outputs(plan: Part) -> Part:
+    """A whole query or change without such outputs."""
+    nodes = list(walk(as_tuple(plan)))
     queries = [node for node in nodes if type(node) is Derived]
     readers = Counter((node.rel, node.index) for node in nodes if type(node) is Column)
     unused: dict[int, set[int]] = {}
@@ -35,7 +36,7 @@ def without_unused_outputs(plan: Plan) -> Plan:
             return replace(node, plan=_omitting(node.plan, unused[node.rel]))
         return node
 
-    changed: Plan = map_plans(plan, change) if unused else plan
+    changed: Part = map_part(plan, change) if unused else plan
     return changed
 
 

@@ -43,7 +43,7 @@ def _changed(expr: Expr) -> Expr | None:
             return _with_lists(expr)
         case Call(name=name, args=(arg, array)) if name == _ANY and not (used_rels(array) or differs_per_call(array)):
             return InArray(BOOLEAN, True, arg, array)
-        case Quantified(op="==", every=False) | Quantified(op="!=", every=True):
+        case Quantified(op="==", every=False, is_repeated=False) | Quantified(op="!=", every=True):
             found: Expr = InSubquery(BOOLEAN, True, (rewrite(expr.arg, _changed),), rewrite(expr.plan, _changed))
             return Not(BOOLEAN, True, found) if expr.every else found
     return None

@@ -219,7 +219,7 @@ def numeric_to_int(x: Decimal) -> int:
 def float_to_numeric(x: float) -> Decimal:
     """`x` with 15 significant digits."""
     if -1e14 < x < 1e14:  # the text has no positive exponent
-        return Decimal(f"{x:.15g}")
+        return Decimal(f"{x:z.15g}")
     return without_exponent(Decimal(f"{x:.15g}")) if math.isfinite(x) else special(Decimal(str(x)))
 
 
@@ -246,7 +246,7 @@ def numeric_to_float(x: Decimal) -> float:
 
 def real_to_numeric(x: float) -> Decimal:
     """`x`, a float of 4 bytes, with 6 significant digits."""
-    return without_exponent(Decimal(f"{x:.6g}")) if math.isfinite(x) else special(Decimal(str(x)))
+    return without_exponent(Decimal(f"{x:z.6g}")) if math.isfinite(x) else special(Decimal(str(x)))
 
 
 def float_to_real(x: float | Decimal) -> float:

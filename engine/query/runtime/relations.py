@@ -3,7 +3,7 @@
 import sys
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
-from itertools import compress, islice
+from itertools import compress, islice, takewhile
 from operator import itemgetter
 from typing import Any, Final, NoReturn
 
@@ -144,20 +144,16 @@ def limit_count(value: Any, clause: str) -> int | None:
 
 
 def first_with_ties(
-    rows: list[tuple[Any, ...]], limit: int | None, offset: int | None, keys: tuple[int, ...]
+    rows: Iterable[tuple[Any, ...]], limit: int | None, offset: int | None, keys: tuple[int, ...]
 ) -> list[tuple[Any, ...]]:
-    """The sorted `rows` from `offset` on: `limit` of them, and those behind that are equal to the last one in `keys`."""
-    start = offset or 0
-    if limit is None or start + limit >= len(rows):
-        return rows[start:]
-    if limit == 0:
-        return []
-    key = itemgetter(*keys)
-    end = start + limit
-    last = key(rows[end - 1])
-    while end < len(rows) and key(rows[end]) == last:
-        end += 1
-    return rows[start:end]
+    """`limit` sorted rows from `offset` on, and those that equal the last one in `keys`. One further row is read."""
+    rest = islice(rows, offset, None)
+    found = list(islice(rest, limit))
+    if found:
+        key = itemgetter(*keys)
+        last = key(found[-1])
+        found += takewhile(lambda row: key(row) == last, rest)
+    return found
 
 
 def null_violation(table: str, column: str) -> NoReturn:

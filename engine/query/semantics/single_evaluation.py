@@ -23,11 +23,13 @@ from exdbsql.engine.query.ir.expressions import (
     ScalarSubquery,
 )
 from exdbsql.engine.query.ir.plan import used_rels, walk
-from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.ir.volatility import differs_per_row, gives_the_same
 from exdbsql.schema.types.sql_types import TEXT
 
 _SMALL: Final = 16
 """An operand of so many parts at most may be repeated."""
+_LARGE: Final = 500
+"""Larger operands are never repeated, so that nesting cannot make the code grow exponentially."""
 _WITH_PLAN: Final = (ScalarSubquery, RowSubquery, Exists, InSubquery, Quantified)
 
 
@@ -49,6 +51,11 @@ def all_evaluated_once(operands: Sequence[Expr], combined: Callable[[list[Expr]]
     taken = (Call(o.type, o.nullable, "row", f"{{0}}[{i}]", (whole,), strict=False) for i, o in enumerate(kept))
     step = combined([operand if may_be_repeated(operand) else next(taken) for operand in operands])
     return Fold(step.type, step.nullable, row, (step,))
+
+
+def must_be_repeated(*operands: Expr) -> bool:
+    """Whether BETWEEN or IN must compute its operands for each comparison. PostgreSQL does, and volatile calls show it."""
+    return differs_per_row(operands) and next(islice(walk(operands), _LARGE, None), None) is None
 
 
 def may_be_repeated(operand: Expr) -> bool:

@@ -1,0 +1,35 @@
+"""Orders the parts of a statement that has data-modifying common tables, as PostgreSQL does.
+
+A table runs before its first reader. The changes that the main statement does not need run after it, the last first.
+"""
+
+from exdbsql.engine.query.ir.plan import CteScan, Plan, walk
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, as_tuple, events_of
+from exdbsql.schema.base.recursion import recursive
+
+
+def parts_in_order(bound: BoundStatement) -> list[tuple[int | None, Plan | Change]]:
+    """The parts that run, with their table numbers. The main statement has the number None."""
+    waiting = dict(bound.tables)
+    ordered: list[tuple[int | None, Plan | Change]] = []
+
+    @recursive
+    def add(number: int | None, part: Plan | Change) -> None:
+        for node in walk(as_tuple(part)) if waiting else ():
+            if type(node) is CteScan and node.cte in waiting:
+                add(node.cte, waiting.pop(node.cte))
+        ordered.append((number, part))
+
+    main = bound.change or bound.query
+    assert main is not None
+    add(None, main)
+    for number, part in reversed(bound.tables):
+        if number in waiting and not isinstance(part, Plan):
+            add(number, waiting.pop(number))
+    return ordered
+
+
+def may_change_a_row_twice(bound: BoundStatement) -> bool:
+    """Whether two parts update or delete in one table. The later one must skip the rows that the earlier one changed."""
+    tables = [change.row.table.name for change in bound.changes if events_of(change) != ("INSERT",)]
+    return len(set(tables)) < len(tables)
