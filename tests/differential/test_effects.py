@@ -13,7 +13,9 @@ from sqlgen import observers
 from sqlgen.effects import Effects
 from sqlgen.runs import run_effects
 
-FILES = [Path(__file__).with_name("effects") / f"{name}.jsonl" for name in ("locks", "calls", "constants", "random")]
+FILES = [
+    Path(__file__).with_name("effects") / f"{name}.jsonl" for name in ("locks", "calls", "order", "constants", "random")
+]
 
 
 def recorded(path):
@@ -38,6 +40,12 @@ def test_two_workers_claim_different_jobs():
     with observers.of_exdbsql() as ours:
         ours.actor.execute("BEGIN")
         assert [worker.execute(claim).fetchall() for worker in (ours.actor, ours.witness)] == [[(1,)], [(2,)]]
+
+
+def test_an_insert_reuses_the_key_that_an_unread_change_frees():
+    replacement = "WITH w AS (DELETE FROM sink) INSERT INTO sink VALUES (1, 5, 5) ;; TABLE sink"
+    with observers.of_exdbsql() as ours:
+        assert ours.observe(replacement) == {"rows": ["1 5 5"]}
 
 
 def test_a_long_chain_of_deferred_tables():

@@ -338,6 +338,13 @@ class ExpressionBinder:
             values = [found or self.bind(part) for found, part in zip(strangers, nodes, strict=True)]
             skip = {i for i, found in enumerate(strangers) if found is not None}
         args, plan = comparable_with_query(self.context, node, "=", values, plan, skip)
+        if used_rels(plan) and once.must_be_repeated(*args):
+            return quantifiers.row_by_row(
+                self,
+                syntax.Quantified(start=node.start, op="=", left=operand, right=query, is_all=False),
+                list(args),
+                plan,
+            )
         nullable = any(a.nullable for a in args) or any(c.nullable for c in columns)
         return InSubquery(BOOLEAN, nullable, args, plan)
 

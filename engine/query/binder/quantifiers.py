@@ -72,6 +72,12 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
             return Quantified(BOOLEAN, True, op, arg, plan, node.is_all)
     else:
         left = [_left(binder, node)] if op is None else rows.values(binder, node.left, None)
+    return row_by_row(binder, node, left, plan)
+
+
+def row_by_row(binder: ExpressionBinder, node: syntax.Quantified, left: list[Expr], plan: Plan) -> Expr:
+    """Compute `left` and apply the operator for each row of a subquery, until the result is known."""
+    context, op = binder.context, operators.COMPARISONS.get(node.op)
     plan, rel = settle(context, plan), context.new_rel()
     right: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(output_columns(plan))]
     if len(left) != len(right):

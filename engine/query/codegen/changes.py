@@ -98,6 +98,7 @@ class ChangeCompiler:
 
     def _parts(self, emit: Callable[[Change], str]) -> str:
         """Compile the common tables and the main statement, and return the variable of the result."""
+        result = ""
         for number, part in parts_in_order(self._bound):
             if number is None:
                 code = self.rows.rows(part, self.frame) if isinstance(part, Plan) else emit(part)
@@ -105,7 +106,11 @@ class ChangeCompiler:
             elif isinstance(part, Plan):
                 self.rows.define_common_table(number, part)
             else:
+                first = len(self.writes)
                 self.module.common_tables[number] = self.frame.assign(f"cte_{number}", emit(part))
+                if result and isinstance(part, (Update, Delete)):
+                    # Released programs may insert a key that an unread part frees. PostgreSQL raises 23505.
+                    self.writes = self.writes[first:] + self.writes[:first]
         return result
 
     # A statement that changes at most one row cannot see its own changes, so it needs no intermediate lists.

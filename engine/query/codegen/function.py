@@ -15,7 +15,7 @@ from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.codegen.triggered_changes import TriggeredChangeCompiler
+from exdbsql.engine.query.codegen.triggered_changes import TriggeredChangeCompiler, clauses_take_turns
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Update
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
@@ -49,6 +49,7 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
         rows.streams.scans.expect_change(bound.change.source)
     if bound.changes:
         is_row_by_row = bound.has_triggers or calls_volatile or may_change_a_row_twice(bound)
+        is_row_by_row = is_row_by_row or any(map(clauses_take_turns, bound.changes))
         result = (TriggeredChangeCompiler if is_row_by_row else ChangeCompiler)(module, rows).compile(bound)
     else:
         assert bound.query is not None

@@ -22,7 +22,12 @@ def late_draws(plan: Project) -> set[int]:
     others = (plan.child, *(expr for at, expr in enumerate(plan.exprs) if at not in late)) if late else ()
     if any(routine.volatility == "volatile" for routine in called_routines(others)):
         return set()
-    return set() if any(isinstance(part, Call) and part.name in _FUNCTIONS for part in walk(others)) else late
+    return set() if uses_sequences(others) else late
+
+
+def uses_sequences(value: object) -> bool:
+    """Whether plans or expressions call a sequence function."""
+    return any(isinstance(part, Call) and part.name in _FUNCTIONS for part in walk(value))
 
 
 def batch_draw(expr: Expr) -> Call | None:

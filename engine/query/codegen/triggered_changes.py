@@ -5,10 +5,11 @@ The code computes the rows of each change, and gives them to a `TriggeredStateme
 
 from __future__ import annotations
 
-from exdbsql.engine.query.codegen.changes import ChangeCompiler, reads_tables
+from exdbsql.engine.query.codegen.changes import ChangeCompiler, is_by_key, is_one_row, reads_tables
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
 from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
 from exdbsql.engine.query.ir.expressions import Call
 from exdbsql.engine.query.ir.plan import Plan, Values, walk
@@ -102,11 +103,12 @@ class TriggeredChangeCompiler(ChangeCompiler):
         accept = self._accept(change.row)
         if change.conflict is None or change.row.is_view:
             call = f"{self.statement}.insert({target}, {'[row]' if is_lazy else rows}, {accept})"
-            done = self.frame.assign("written", f"[{call}[0] for row in {rows}]" if is_lazy else call)
+            done = self.frame.assign("written", _written(change, f"{call}[0] for row in {rows}") if is_lazy else call)
         else:
             call = f"{self.statement}.upsert({target}, {rows}, {accept}, {self._conflict_functions(change.row, change.conflict)})"
             marks = change.returning is not None and change.returning.marks_updates
-            done = self.frame.assign("written", f"[{'(*row, int(key))' if marks else 'row'} for row, key in {call}]")
+            row = "(*row, int(key))" if marks else "row"
+            done = self.frame.assign("written", _written(change, f"{row} for row, key in {call}"))
         return self._returned(change, done, f"for row in {done}", {})
 
     def _on_demand(self, source: Plan, frame: Frame) -> str:
@@ -142,16 +144,17 @@ class TriggeredChangeCompiler(ChangeCompiler):
         items = frame.assign("items", f"({found})" if is_lazy else f"[{found}]")
         if change.may_repeat and not is_view:
             frame.add(f"{items} = first_items({items})" if is_lazy else f"{items} = list(first_items({items}))")
+        item = ", ".join(["_", "_", *others.values()])
         if is_lazy:
             call = f"{self.statement}.update({target}, [item], {self._accept(change.row)})[0]"
-            frame.add(f"{items} = [({call}, item) for item in {items}]")
-            done = frame.assign("written", f"[row for row, _ in {items}]")
-            frame.add(f"{items} = [item for _, item in {items}]")
-        elif isinstance(change, Update):
+            element = call if change.returning is None else f"({call}, item)"
+            done = frame.assign("written", _written(change, f"{element} for item in {items}"))
+            return self._returned(change, done, f"for row, ({item}) in {done}", others)
+        if isinstance(change, Update):
             done = frame.assign("written", f"{self.statement}.update({target}, {items}, {self._accept(change.row)})")
         else:
             done = frame.assign("deleted", f"{self.statement}.delete({target}, {items})")
-        loop = f"for row, ({', '.join(['_', '_', *others.values()])}) in zip({done}, {items})"
+        loop = f"for row, ({item}) in zip({done}, {items})"
         return self._returned(change, done, loop, others)
 
     def _returned(self, change: Change, done: str, loop: str, others: dict[int, str]) -> str:
@@ -163,12 +166,28 @@ class TriggeredChangeCompiler(ChangeCompiler):
         )
 
 
+def _written(change: Change, comprehension: str) -> str:
+    """Source of the written rows. RETURNING reads each before the next one is written."""
+    return f"[{comprehension}]" if change.returning is None else f"({comprehension})"
+
+
+def clauses_take_turns(change: Change) -> bool:
+    """Whether RETURNING or ON CONFLICT could notice that later rows are already computed or written."""
+    if not isinstance(change, (Insert, Update)) or is_one_row(change.source) or is_by_key(change.source):
+        return False
+    values = change.conflict if isinstance(change, Insert) else change.new_row
+    clauses = as_tuple((change.source, values, change.returning))
+    if any(routine.volatility == "volatile" for routine in called_routines(clauses[1:])):
+        return True
+    return sum(map(uses_sequences, clauses)) > 1 or (change.row.firing is not None and uses_sequences(clauses[2]))
+
+
 def _computes_singly(change: Insert | Update, values: object) -> bool:
     """Whether a new row may be computed only after the previous one is written.
 
     A volatile routine may read the earlier rows, and a row trigger may call ``currval`` or use the same sequence.
     """
-    if any(routine.volatility == "volatile" for routine in called_routines(values)):
+    if clauses_take_turns(change) or any(routine.volatility == "volatile" for routine in called_routines(values)):
         return True
     triggers = () if change.row.firing is None else change.row.firing.own.triggers
     event = "INSERT" if isinstance(change, Insert) else "UPDATE"

@@ -27,6 +27,7 @@ from exdbsql.engine.query.ir.plan import (
     Window,
     WindowCall,
     WindowSpec,
+    used_rels,
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
@@ -60,6 +61,8 @@ class WindowCompiler:
         found = column_scan(plan.child, (*wanted, plan.calls), MOST_COLUMNS + len(plan.calls))
         if found is None or found.scan.filters:
             return None
+        if any(isinstance(part, Plan) and plan.rel in used_rels(part) for part in walk(tuple(wanted))):
+            return None  # A subquery takes whole rows.
         source = _Columns(self, found, frame)
         used = {(e.rel, e.index) for e in walk(tuple(wanted)) if isinstance(e, Column)}
         lists = {key: name for key, name in source.lists_by_column().items() if key in used}

@@ -2,6 +2,7 @@
 
 A filter moves if it uses only columns of the subquery, and the subquery has no LIMIT or OFFSET. Into a subquery without
 effects, a filter moves only if it cannot fail, or may protect the outputs of a single table.
+A filter that also reads an outer query moves only into a query of one table that acts or needs a guard.
 A LIMIT is copied if no filter, join or sort lies between it and a lock.
 """
 
@@ -51,13 +52,22 @@ def _move_filter(node: Plan) -> Plan:
         return node
     inner, kept, acts = derived.plan, [], has_effects(derived)
     for condition in node.conditions:
-        moved = _filtered(inner, condition, derived.rel, acts) if used_rels(condition) <= {derived.rel} else None
+        may_move = used_rels(condition) <= {derived.rel} or (_is_guarded_scan(inner) and not derived.lateral)
+        moved = _filtered(inner, condition, derived.rel, acts) if may_move else None
         if moved is None:
             kept.append(condition)
         else:
             inner = moved
     derived = replace(derived, plan=inner)
     return Filter(derived, tuple(kept)) if kept else derived
+
+
+def _is_guarded_scan(plan: Plan) -> bool:
+    """Whether a query of one table acts or may fail, and so must also get the conditions on an outer query's row."""
+    inner = plan
+    while isinstance(inner, (Cut, Limit, Sort)):
+        inner = inner.child
+    return isinstance(inner, Project) and isinstance(inner.child, Scan) and needs_guard(plan)
 
 
 @recursive

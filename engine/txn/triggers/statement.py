@@ -9,7 +9,7 @@ Generated code computes the rows of each change, and passes them to `insert`, `u
 4. `finish` enforces foreign keys and fires the AFTER triggers.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import repeat
 from typing import TYPE_CHECKING, Any, NamedTuple, Self
 
@@ -188,28 +188,26 @@ class TriggeredStatement:
         accept: Accept,
         conflicting: Callable[[Row, set[Key]], tuple[Key, Row] | None],
         merged: Callable[[Row, Row], Row | None] | None,
-    ) -> list[tuple[Row, bool]]:
-        """Run INSERT ... ON CONFLICT. Return the written rows, each with whether it was updated.
+    ) -> Iterator[tuple[Row, bool]]:
+        """Run INSERT ... ON CONFLICT. Yield the written rows, each with whether it was updated.
 
         ``conflicting(row, keys written so far)`` finds and locks the existing row. ``merged(old, row)`` is DO UPDATE.
         """
         store, inserts = target.store, self._select(target, "INSERT")
         assert store is not None
-        written: list[tuple[Row, bool]] = []
         touched: set[Key] = set()
         for proposed in rows:
             if (row := self._before_row(inserts, store, None, None, proposed, accept)) is None:
                 continue
             if (found := conflicting(row, touched)) is None:
                 touched.add(self._write(inserts, store, None, None, row))
-                written.append((row, False))
+                yield row, False
             elif merged is not None and (new := merged(found[1], row)) is not None:
                 updates = self._select(target, "UPDATE")
                 if (new := self._before_row(updates, store, *found, new, accept)) is not None:
                     touched.add(self._write(updates, store, *found, new))
-                    written.append((new, True))
+                    yield new, True
         self.writes.end_change(store)
-        return written
 
     def change_rows(
         self,
