@@ -7,14 +7,29 @@ stay ordinary ones, because a bare scan has faster forms.
 from dataclasses import replace
 
 from exdbsql.engine.query.ir.expressions import Expr, conjuncts, true
-from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, holds_plan, provided_rels, used_rels, walk
+from exdbsql.engine.query.ir.plan import (
+    Aggregate,
+    Derived,
+    Filter,
+    GroupingSets,
+    Join,
+    Plan,
+    Project,
+    Scan,
+    holds_plan,
+    provided_rels,
+    used_rels,
+    walk,
+)
 from exdbsql.engine.query.ir.volatility import (
+    differs_per_call,
     differs_per_row,
     has_effects,
     is_observable,
     needs_guard,
 )
 from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.schema.base.recursion import recursive
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
@@ -32,7 +47,7 @@ def _changed(node: Plan) -> Plan:
             guarded = Filter(child, rest) if rest else child
             is_bare = isinstance(child, Scan) and not holds_plan(rest) and not (guards and needs_guard(rest))
             if guards and (has_effects(node) or (not is_bare and is_observable(guarded))):
-                return Filter(guarded, guards, is_one_time=True)
+                return _after_inner_guards(guarded, guards) or Filter(guarded, guards, is_one_time=True)
             if guards and rest:
                 return Filter(child, (*guards, *rest))
         case Join(kind="inner" | "left"):
@@ -42,6 +57,23 @@ def _changed(node: Plan) -> Plan:
                     return Filter(replace(node, conditions=rest), guards, is_one_time=True)
                 return replace(node, right=Filter(node.right, guards, is_one_time=True), conditions=rest)
     return node
+
+
+@recursive
+def _after_inner_guards(plan: Plan, guards: tuple[Expr, ...]) -> Plan | None:
+    """Append `guards` to the one-time filter of a subquery that PostgreSQL merges into its query, if there is one."""
+    match plan:
+        case Filter(child=Aggregate() | GroupingSets()):
+            return None
+        case Filter(is_one_time=True):
+            return replace(plan, conditions=(*plan.conditions, *guards))
+        case Filter():
+            child = _after_inner_guards(plan.child, guards)
+            return child and replace(plan, child=child)
+        case Derived(plan=Project() as query) if not used_rels(guards) and not differs_per_call(query.exprs):
+            child = _after_inner_guards(query.child, guards)
+            return child and replace(plan, plan=replace(query, child=child))
+    return None
 
 
 def _divided(node: Filter | Join) -> tuple[tuple[Expr, ...], tuple[Expr, ...]]:
