@@ -17,10 +17,10 @@ from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore, footprint_of, shape_of
 from exdbsql.engine.txn.certification import CertificationHistory
-from exdbsql.engine.txn.commits import Changes
+from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
-from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.engine.txn.rebuilds import RowChange, loses_key, row_id_of_key
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.base.persistent_map import PersistentMap
@@ -276,15 +276,20 @@ def _effects(dictionary: Dictionary, table: str) -> set[Trigger]:
 
 
 def _move_what_is_set_aside(old: TableStore, anew: TableStore, change: RowChange | None) -> None:
-    """What waits for its outcome is going to be written to the new table, in its new form.
+    """Move the writes and reservations of prepared commits and exchanges to a rebuilt table.
 
     That cannot fail: only LOCAL and DISTRIBUTED tables have such rows, and no ALTER of theirs is taken that rows may
     not fit (`definition_changes.refuse_by_rows`).
     """
-    if anew.reserved is old.reserved:
-        holders: dict[ReservationHolder, None] = dict.fromkeys(old.reserved.keys.values())  # type: ignore[arg-type]  # all are
-        for holder in holders:
+    has_row_ids = loses_key(old, anew)
+    holders: dict[ReservationHolder, None] = dict.fromkeys(old.reserved.keys.values())  # type: ignore[arg-type]  # all are
+    for holder in holders:
+        # An exchange cannot follow a table whose dots were reset.
+        if anew.reserved is old.reserved or (has_row_ids and isinstance(holder, PreparedCommit)):
             holder.move(old, anew, change)
+    if has_row_ids:
+        anew.reserved = old.reserved
+        anew.reserved.rekey(row_id_of_key)
 
 
 def _redefine(store: TableStore, table: Table) -> None:

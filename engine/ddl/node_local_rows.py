@@ -22,7 +22,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import NODE_BITS, Dots, node_of
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
-from exdbsql.engine.txn.rebuilds import RowChange, changed_rows, rebuilt, row_id_of_key, same_key
+from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes, rebuilt, row_id_of_key, takes_writes
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.errors import Error
@@ -125,11 +125,12 @@ def carry_dots(old: TableStore, store: TableStore) -> None:
     """Keep the dots and tombstones of a table that has lost its primary key, so that unshipped changes still travel."""
     if old.distributed is None or old.distributed is store.distributed:
         return
-    has_row_ids = old.key_of is not None and store.key_of is None
+    has_row_ids = loses_key(old, store)
     keyed = [(row_id_of_key(key) if has_row_ids else key, dot) for key, dot in old.distributed.by_key.items()]
     dots = store.distributed = Dots()
     dots.record(sorted(keyed, key=itemgetter(1)))
     dots.vector, dots.floor = dict(old.distributed.vector), dict(old.distributed.floor)
+    store.reserved = old.reserved  # prepared exchanges remain valid
 
 
 def _discard_orphans(found: dict[int, Successor], stores: Collection[TableStore], made: Dictionary) -> None:
@@ -158,10 +159,11 @@ def node_local_writes(database: "EngineState", prepared: PreparedCommit) -> Chan
             continue
         is_private = not store.dropped and store.name != UNKNOWN_TABLE
         match = _after_own_ddl(store.definition, definitions, made) if definitions and is_private else None
-        if match is None or not same_key(store.definition, match.table):
+        if match is None or not takes_writes(store, tables[match.table.id]):
             doubtful.append(DoubtfulRows(store, "discarded", writes))
             continue
-        changes.append((tables[match.table.id], changed_rows(writes, match.change)))
+        target = tables[match.table.id]
+        changes.append((target, moved_writes(store, target, writes, match.change)))
         if not match.is_exact:
             doubtful.append(DoubtfulRows(store, match.fate, writes))
     database.on_doubtful_rows(made, doubtful)

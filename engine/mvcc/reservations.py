@@ -4,7 +4,7 @@ No other transaction may commit a change to a reserved key or use a reserved val
 of waiting, because an outcome that needs a quorum may never arrive.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from itertools import repeat
 from typing import Any
 
@@ -68,6 +68,15 @@ class Reservations:
         self.values.update(zip(values, repeat(holder)))
         if len(self.keys) >= LARGE_KEYS:  # an exchange collects as many writes in the same steps
             self._staggering.advance((self.keys,))
+
+    def rekey(self, new_key: Callable[[Key], Key]) -> None:
+        """Follow the rows to other keys."""
+        self.keys = {new_key(key): holder for key, holder in self.keys.items()}
+        self.relied = {new_key(key): holders for key, holders in self.relied.items()}
+        for batches in self._batches.values():
+            batches[:] = [
+                (tuple(map(new_key, keys)), values, tuple(map(new_key, relied))) for keys, values, relied in batches
+            ]
 
     def release(self, holder: object) -> None:
         """Release all reservations of `holder`."""

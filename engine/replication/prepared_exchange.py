@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc.version_vectors import Dot, KeyDots
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.pieces import exceeds_one_step, pieces, slices
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
+from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes, row_id_of_key
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
 from exdbsql.schema.base.shipment import Phase, Progress
 
@@ -150,7 +150,10 @@ class PreparedExchange:
         incoming = self.incoming.pop(old, None)
         if incoming is not None:
             incoming.store = anew
-            incoming.writes = changed_rows(incoming.writes, change)
+            incoming.writes = moved_writes(old, anew, incoming.writes, change)
+            if loses_key(old, anew):
+                incoming.dots = {row_id_of_key(key): dot for key, dot in incoming.dots.items()}
+                incoming.vanished = set(map(row_id_of_key, incoming.vanished))
             self.incoming[anew] = incoming
 
     def changes(self) -> Changes:

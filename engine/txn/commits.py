@@ -17,7 +17,7 @@ from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Waivers
 from exdbsql.engine.txn.index_keys import CostlyKeys
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
-from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
+from exdbsql.engine.txn.rebuilds import RowChange, moved_writes
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
@@ -102,7 +102,7 @@ class PreparedCommit:
     def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
         """Move the pending writes from an altered table to its replacement, converting the rows."""
         self.local_changes = [
-            (anew, changed_rows(writes, change)) if store is old else (store, writes)
+            (anew, moved_writes(old, anew, writes, change)) if store is old else (store, writes)
             for store, writes in self.local_changes
         ]
 

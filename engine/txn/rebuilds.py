@@ -177,9 +177,23 @@ def rekeyed(old: TableStore, store: TableStore, rows: Mapping[Key, Row], change:
     return made
 
 
-def changed_rows(writes: Mapping[Key, Row | None], change: RowChange | None) -> dict[Key, Row | None]:
-    """Convert pending writes for a rebuilt table."""
-    return {key: row if row is None or change is None else change(row) for key, row in writes.items()}
+def loses_key(old: TableStore, store: TableStore) -> bool:
+    """Whether the primary keys of `old` become row ids in `store`. A cluster changes no node-local key otherwise."""
+    return old.key_of is not None and store.key_of is None
+
+
+def takes_writes(old: TableStore, store: TableStore) -> bool:
+    """Whether `moved_writes` can tell which rows of `store` the pending writes to `old` mean."""
+    return same_key(old.definition, store.definition) or loses_key(old, store)
+
+
+def moved_writes(
+    old: TableStore, store: TableStore, writes: Mapping[Key, Row | None], change: RowChange | None
+) -> dict[Key, Row | None]:
+    """Convert pending writes to `old` for its replacement `store`."""
+    keys = map(row_id_of_key, writes) if loses_key(old, store) else writes
+    rows = (row if row is None or change is None else change(row) for row in writes.values())
+    return dict(zip(keys, rows, strict=True))
 
 
 def row_id_of_key(key: Key) -> Key:

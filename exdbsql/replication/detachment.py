@@ -21,7 +21,7 @@ from exdbsql.engine.mvcc.version_vectors import Dots, covers, merged
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.commits import PreparedCommit, changes_of, reserve
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
-from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.engine.txn.rebuilds import RowChange, takes_writes
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.discarded_rows import report_doubtful, write_script
 from exdbsql.replication.local_changes import LocalChange, list_of, script_of
@@ -233,7 +233,7 @@ class KeptTables:
         self._report(aside.definitions, doubtful)
         for table_id, (old, converted, match) in found.items():
             self._move(converted, engine.tables_by_id[table_id])
-            if converted.reserved is old.reserved:  # the keys are the same
+            if takes_writes(old, converted):
                 self._move_commits(aside.tables.pop(old), old, engine.tables_by_id[table_id], match.change)
         for old in aside.tables:
             old.dropped = True

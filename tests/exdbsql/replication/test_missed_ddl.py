@@ -132,15 +132,19 @@ def test_a_later_exchange_ships_converted_rows_and_tombstones(cluster, more):
     assert cluster.present.execute("TABLE d").fetchall() == [(2, None)]
 
 
-def test_a_prepared_exchange_is_converted(cluster):
+@pytest.mark.parametrize("more", ["", "; ALTER TABLE d DROP CONSTRAINT d_pkey"])
+def test_a_prepared_exchange_is_converted(cluster, more):
     cluster.present.execute("INSERT INTO d VALUES (1, 'renamed')")
     target = cluster.absent.engine.exchange
     run_steps(target.prepare("exchange", [(1, list(cluster.witness.engine.exchange.read_changes({"d": {}})))]))
     cluster.leave()
-    run(cluster.origin, "ALTER TABLE d RENAME note TO old; ALTER TABLE d ADD note text")
+    run(cluster.origin, "ALTER TABLE d RENAME note TO old; ALTER TABLE d ADD note text" + more)
     cluster.come_back()
     run_steps(target.finish("exchange", True))
     assert cluster.away.execute("TABLE d").fetchall() == [(1, "renamed", None)]
+    cluster.away.execute("UPDATE d SET note = 'later'")
+    ship(cluster.absent, cluster.witness)
+    assert cluster.present.execute("TABLE d").fetchall() == [(1, "renamed", "later")]
 
 
 def commit_in_doubt(cluster, script):
@@ -169,6 +173,58 @@ def test_writes_of_a_commit_in_doubt_are_converted(cluster, own_ddl, replays):
     assert cluster.away.execute("TABLE moved").fetchall() == [(1, "mine", "first")]
     assert cluster.away.execute("TABLE own").fetchall() == []
     assert not cluster.saved()
+
+
+WRITES = "UPDATE {0} SET note = 'new' WHERE id = 1; DELETE FROM {0} WHERE id = 2; INSERT INTO {0} VALUES (3, 'added')"
+
+
+@pytest.mark.parametrize("level", [2, 3])
+@pytest.mark.parametrize(("table", "dropped"), [("scratch", "id"), ("d", "CONSTRAINT d_pkey")])
+def test_a_prepared_commit_outlives_the_primary_key(cluster, monkeypatch, table, dropped, level):
+    engine = cluster.absent.engine
+    prepare = engine.prepare_commit
+
+    def prepare_before_ddl(*arguments, **options):
+        monkeypatch.undo()
+        prepared = prepare(*arguments, **options)
+        run(cluster.origin, f"ALTER TABLE {table} DROP {dropped}; ALTER TABLE {table} ADD n integer DEFAULT 5")
+        assert set(engine.tables[table].rows) < set(engine.tables[table].reserved.keys)
+        return prepared
+
+    cluster.limit_level(level)
+    cluster.away.execute(f"INSERT INTO {table} VALUES (1, 'old'), (2, 'old')")
+    run(cluster.away, f"BEGIN; INSERT INTO t (id) VALUES (1); {WRITES.format(table)}")
+    monkeypatch.setattr(engine, "prepare_commit", prepare_before_ddl)
+    cluster.away.execute("COMMIT")
+    assert sorted(cluster.away.execute(f"DELETE FROM {table} RETURNING note, n")) == [("added", 5), ("new", 5)]
+
+
+@pytest.mark.parametrize("replays", [False, True])
+@pytest.mark.parametrize("own_ddl", ["SELECT 1", REPLACE_NOTE.format("d")])
+def test_a_commit_in_doubt_outlives_the_primary_key(cluster, own_ddl, replays):
+    cluster.away.execute("INSERT INTO d VALUES (1, 'old'), (2, 'old')")
+    resolve = commit_in_doubt(cluster, f"{own_ddl}; {WRITES.format('d')}")
+    cluster.origin.execute("ALTER TABLE d DROP CONSTRAINT d_pkey")
+    cluster.come_back(cluster.initial if replays else cluster.snapshot())
+    resolve()
+    ship(cluster.absent, cluster.witness)
+    for con in (cluster.away, cluster.present):
+        assert sorted(con.execute("TABLE d")) == [(1, "new"), (3, "added")]
+
+
+@pytest.mark.parametrize(
+    "actions",
+    [
+        "ADD CONSTRAINT one PRIMARY KEY (a)",
+        "DROP CONSTRAINT two, ADD CONSTRAINT two PRIMARY KEY (b)",
+        "ADD PRIMARY KEY USING INDEX i",
+    ],
+)
+def test_a_node_local_table_gets_no_other_primary_key(cluster, actions):
+    columns = "a integer CONSTRAINT one PRIMARY KEY, b integer NOT NULL CONSTRAINT two UNIQUE"
+    run(cluster.origin, f"BEGIN; CREATE LOCAL TABLE own ({columns}); CREATE UNIQUE INDEX i ON own (b); COMMIT")
+    with pytest.raises(exdb.Error, match="cannot be made in a cluster"):
+        cluster.origin.execute(f"ALTER TABLE own DROP CONSTRAINT one, {actions}")
 
 
 def test_writes_of_a_commit_in_doubt_that_fit_no_table_are_saved(cluster):
