@@ -95,6 +95,7 @@ class Claims:
         return None
 
     def _clash(self, index: ComputedIndex, writes: Writes, keys: IndexKeys) -> Error | None:
+        """Compare the changed keys of an entry with the claims that its origin has not seen."""
         store = index.store
         concurrent = {
             key: value
@@ -110,6 +111,7 @@ class Claims:
             if not index.is_null(value)
             and (inputs := _inputs(index, writes.get(key))) != _inputs(index, store.rows.get(key))
         }
+        # A row with the same inputs as a written row counts as having that row's key.
         others = (own.get(_inputs(index, store.rows.get(key)), value) for key, value in concurrent.items())
         distinct = dict.fromkeys(own.values())
         if not isinstance(index, ExclusionIndex):

@@ -269,7 +269,7 @@ class SessionPlans:
         return found
 
     def _may_read_diverged_rows(self, found: PlannedStatement | Control | DdlText) -> bool:
-        """Routines keep their own plans, and COPY has none."""
+        """Whether a diverged node must refuse a COPY or a routine call. No plan lists the tables that these read."""
         replication = self._database.replication
         if replication is None or not replication.has_diverged:
             return False
@@ -312,7 +312,7 @@ class SessionPlans:
     def _missing_table(self, found: PlannedStatement | Control | DdlText) -> str:
         """What a COPY or TRUNCATE, which are not planned, will say where there is no such table; else ""."""
         names = found.tables if isinstance(found, Truncate) else (found.table,) if isinstance(found, Copy) else ()
-        missing = [name for name in names if name and self.catalog.tables.get(name) is None]
+        missing = [name for name in names if name and name not in self.catalog.tables]
         return f'relation "{missing[0]}" does not exist' if missing else ""
 
     def _wait_for_definitions(self, missing: str) -> None:
