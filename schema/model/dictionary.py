@@ -101,6 +101,7 @@ class Dictionary:
         sequences: by name, those of serial and identity columns included.
         views: by name.
         comments: comment texts by object.
+        hidden: unused. It keeps the released signature of the constructor.
         access: roles, owners and privileges.
         schemas: the stored names of the schemas of all databases.
         databases: the default settings of each database. The default database is "".
@@ -118,6 +119,7 @@ class Dictionary:
     sequences: PersistentMap[str, Sequence] = field(default_factory=PersistentMap)
     views: PersistentMap[str, View] = field(default_factory=PersistentMap)
     comments: PersistentMap[CommentKey, str] = field(default_factory=PersistentMap)
+    hidden: frozenset[str] = frozenset()
     access: Access = INITIAL_ACCESS
     schemas: frozenset[str] = frozenset({PUBLIC_SCHEMA})
     databases: PersistentMap[str, Mapping[str, str]] = field(default_factory=lambda: PersistentMap({"": {}}))

@@ -16,12 +16,13 @@ def described(default):
 
 
 def parameters(value):
-    """[name, kind, default] for each parameter of a function. The default is None if there is none."""
+    """[name, kind, default] for each public parameter of a function. A missing default is None."""
     if not (inspect.isfunction(value) or inspect.ismethod(value)):
         return []
     return [
         [each.name, each.kind.name, None if each.default is each.empty else described(each.default)]
         for each in inspect.signature(value).parameters.values()
+        if not each.name.startswith("_")
     ]
 
 
