@@ -244,21 +244,21 @@ class Database(EngineState):
             if store is not None and store.functional_indexes and store.shape == table.shape:
                 costly = costly or CostlyKeys()
                 costly.add(store, table.rows, table.keys)
-        if costly is None:
-            with self.commit_lock:
-                outcome = self._certify_and_publish(position, origin_node, write_set, prepared)
-        else:
-            with costly, self.commit_lock:
-                outcome = self._certify_and_publish(position, origin_node, write_set, prepared)
-                if outcome is None:
+        with self.commit_lock:
+            outcome, changes = self._certify(position, origin_node, write_set, prepared)
+            if costly is None or outcome is not None:
+                self.publish(changes, position)
+            else:
+                with costly:  # only now, because the old keys of an entry that aborts may be those of other rows
+                    self.publish(changes, position)
                     note_index_keys(self, position, write_set)
         if self.prune_wanted:
             self.prune()
         return outcome
 
-    def _certify_and_publish(
+    def _certify(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
-    ) -> Error | None:
+    ) -> tuple[Error | None, Changes]:
         self._require_later(position)
         self.certification.advance(position)
         proven = proven_changes(self, position, write_set, self.code)
@@ -271,8 +271,7 @@ class Database(EngineState):
                 changes = changes + [change for change in prepared.local_changes if not change[0].dropped]
         if prepared is not None:
             self.close_prepared(prepared)
-        self.publish(changes, position)
-        return outcome
+        return outcome, changes
 
     def _require_later(self, position: int) -> None:
         if position <= self.head[1]:

@@ -252,8 +252,9 @@ class LockServer:
             case (messages.COMMIT_IF_FREE, locks, proposal):
                 self._commit_if_free(node_id, [messages.from_wire(node_id, fields) for fields in locks], proposal)
             case (messages.RECLAIM_COMMITTING, held):  # their next holders may have reclaimed them too
-                for fields in held:
-                    self.table.grant(messages.from_wire(node_id, fields))
+                for request in map(partial(messages.from_wire, node_id), held):
+                    self.table.guard(request)
+                    self.table.grant(request)
             case (messages.REPORT, int(serial), held, applied):
                 self._note_applied(applied)
                 for fields in held:
@@ -320,6 +321,8 @@ class LockServer:
         was_waiting = bool(self._awaited)
         self._awaited.discard(node_id)
         if was_waiting and not self._awaited:
+            while self._deferred and self._deferred[0][1][0] == messages.RECLAIM_COMMITTING:
+                self._serve(*self._deferred.pop(0))
             self._contested = self.table.strong_tables()
             self._ask(self._reporters, self._contested)
         while self._deferred and not self._awaited:

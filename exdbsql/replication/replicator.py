@@ -390,6 +390,8 @@ class Replication:
             outcome = _needs_locks()
         if outcome is not None and isinstance(outcome, Error):
             self._settle(token, committed=False)
+            if self.log.early is not None:  # an entry that has lost its locks does not reach its parts
+                self.log.early.drop(ahead)
             raise outcome
         self._settle(token, committed=True)
 

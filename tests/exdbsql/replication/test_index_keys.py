@@ -149,3 +149,15 @@ def test_the_origin_of_an_index_checks_the_rows_that_were_committed_meanwhile(ow
     with pytest.raises(IntegrityError):
         engines.origin.prepare_commit(transaction)
     assert engines.apply(prepared) == "40001"
+
+
+def test_no_session_sees_the_old_keys_of_an_entry_that_aborts(monkeypatch):
+    engines = Engines(2, TABLE, UNIQUE, "INSERT INTO t VALUES (1, 'a')")
+    loser = engines.prepare("UPDATE t SET body = 'x'")
+    engines.commit("UPDATE t SET body = 'b'")
+    follower, seen = engines.all[1], []
+    store, publish = follower.table("t"), follower.publish
+    look = lambda *given: (seen.append(store.indexes["i"].value_of(store.rows[1])), publish(*given))
+    monkeypatch.setattr(follower, "publish", look)
+    assert engines.apply(loser) == "40001"
+    assert seen == ["bb"]

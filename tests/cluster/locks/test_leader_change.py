@@ -1,4 +1,4 @@
-"""When a lock client may report a grant (R16)."""
+"""Lock clients and servers at a change of leader (R16)."""
 
 from types import SimpleNamespace
 
@@ -6,10 +6,11 @@ import pytest
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH
-from exdbsql.schema.base.lock_modes import FOR_UPDATE
+from exdbsql.schema.base.lock_modes import EXCLUSIVE_LOCK, FOR_UPDATE, RELATIONS
 
 
 @pytest.mark.parametrize(
@@ -30,3 +31,14 @@ def test_a_grant_needs_the_log_of_its_server(applied, term, first_epoch, is_gran
     assert (outcomes, client.holds(request)) == ([GRANTED] * is_granted, is_granted)
     client.connect((2, 1))
     assert sent[-1] == (messages.RECLAIM if is_granted else messages.ACQUIRE)
+
+
+def test_the_table_lock_of_a_commit_under_way_stays_contested():
+    log, sent = SimpleNamespace(appended=lambda: 0, position_for=lambda *_: 0), []
+    server = LockServer(0, [1], lambda node_id, message: sent.append(message), log, None)
+    lock = messages.to_wire(LockRequest((1, 1), RELATIONS, {7}, EXCLUSIVE_LOCK))
+    server.connect(1)
+    server.receive(1, (messages.RECLAIM_COMMITTING, (lock,)))
+    server.receive(1, (messages.RECLAIM, (), 0))
+    assert [message[2] for message in sent if message[0] == messages.CONTESTED] == [(7,)]
+    assert RELATIONS in server.table.guarded
