@@ -15,7 +15,6 @@ from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.query.definitions.index_routines import reachable
 from exdbsql.engine.query.ir.volatility import not_isolated
 from exdbsql.engine.query.prepare import Planner
-from exdbsql.engine.query.semantics.routine_bodies import own_path
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, Variables
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.notices import Notice
@@ -24,6 +23,7 @@ from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import Error, OperationalError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.named_routines import own_path
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax.parse import is_utility

@@ -366,7 +366,7 @@ class Sequences:
 
     def _require(self, sequence: Sequence, *privileges: str) -> None:
         user, key = self._transaction.given_values.current_user, ObjectKey("sequence", sequence.name)
-        self._transaction.access_to(key.name).require_use(user, key, *privileges)
+        self._transaction.access_to(key.name).require_cached(user, key, *privileges)
 
     def _own(self, sequence: Sequence) -> SequenceValues | None:
         """The values of a sequence that the transaction itself has made or restarted."""

@@ -150,6 +150,7 @@ class SetConstraints:
 
     names: tuple[str, ...] | None
     deferred: bool
+    parts: tuple[tuple[str, ...], ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -159,6 +160,7 @@ class Truncate:
     tables: tuple[str, ...]
     restart: bool
     cascade: bool
+    parts: tuple[tuple[str, ...], ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -216,6 +218,7 @@ class LockTables:
     tables: tuple[tuple[str, str], ...]
     mode: int
     waits: bool
+    parts: tuple[tuple[str, ...], ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -432,7 +435,7 @@ def _discard(reader: TokenReader) -> Control:
 
 def _lock(reader: TokenReader) -> Control:
     reader.accept("table")
-    tables: list[tuple[str, str]] = []
+    tables: list[tuple[tuple[str, ...], str]] = []
     while not tables or reader.accept_symbol(","):
         tables.append(_table_and_text(reader))
     mode = ACCESS_EXCLUSIVE_LOCK
@@ -440,7 +443,8 @@ def _lock(reader: TokenReader) -> Control:
         mode = next((one for one, words in KEYWORDS.items() if reader.accept(*words.split(), "mode")), 0)
         if not mode:
             raise reader.syntax_error(expected="a lock mode, such as SHARE MODE")
-    return LockTables(tuple(tables), mode, not reader.accept("nowait"))
+    named = tuple((".".join(parts), text) for parts, text in tables)
+    return LockTables(named, mode, not reader.accept("nowait"), tuple(parts for parts, _ in tables))
 
 
 def _listen(reader: TokenReader) -> Control:
@@ -461,18 +465,16 @@ def _notify(reader: TokenReader) -> Control:
 
 
 def _set_constraints(reader: TokenReader) -> Control:
-    names = None
-    if not reader.accept("all"):
-        found = [_dotted(reader, reader.name("the name of a constraint, or ALL"))]
-        while reader.accept_symbol(","):
-            found.append(_dotted(reader, reader.name("the name of a constraint")))
-        names = tuple(found)
-    return SetConstraints(names, _one_of(reader, "deferred", "immediate") == "deferred")
+    parts = [] if reader.accept("all") else [reader.dotted_name("the name of a constraint, or ALL")]
+    while parts and reader.accept_symbol(","):
+        parts.append(reader.dotted_name("the name of a constraint"))
+    is_deferred = _one_of(reader, "deferred", "immediate") == "deferred"
+    return SetConstraints(tuple(map(".".join, parts)) or None, is_deferred, tuple(parts))
 
 
 def _truncate(reader: TokenReader) -> Control:
     reader.accept("table")
-    tables: list[str] = []
+    tables: list[tuple[str, ...]] = []
     while not tables or reader.accept_symbol(","):
         tables.append(_table_and_text(reader)[0])
     restart = reader.accept("restart", "identity")
@@ -481,18 +483,14 @@ def _truncate(reader: TokenReader) -> Control:
     cascade = reader.accept("cascade")
     if not cascade:
         reader.accept("restrict")
-    return Truncate(tuple(tables), restart, cascade)
+    return Truncate(tuple(map(".".join, tables)), restart, cascade, tuple(tables))
 
 
-def _table(reader: TokenReader) -> str:
-    return ".".join(reader.dotted_name("the name of a table"))
-
-
-def _table_and_text(reader: TokenReader) -> tuple[str, str]:
+def _table_and_text(reader: TokenReader) -> tuple[tuple[str, ...], str]:
     """The name of a table and its text. ONLY and ``*`` have no effect, because there is no inheritance."""
     in_parentheses = reader.accept("only") and reader.accept_symbol("(")
     start = reader.offset
-    found = _table(reader), reader.slice(start, reader.previous_end())
+    found = reader.dotted_name("the name of a table"), reader.slice(start, reader.previous_end())
     if in_parentheses:
         reader.expect_symbol(")")
     else:

@@ -1,12 +1,13 @@
 """Prepared statements: PREPARE, EXECUTE and DEALLOCATE.
 
 The session stores the SQL text under its name. EXECUTE finds the plan in the statement cache, which replans after DDL.
-A separate SELECT evaluates the arguments and casts them to the declared types. Prepared statements end with the
+A separate SELECT evaluates the arguments and casts them to the parameters' types. Prepared statements end with the
 session.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from time import time
@@ -14,12 +15,14 @@ from time import time
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.placeholders import placeholder_number, with_casts
 from exdbsql.common.result import Answer, Shape
+from exdbsql.engine.query.functions.conversions import can_assign
 from exdbsql.monitoring.query_text import ParameterValues
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.types.sql_types import REAL, TEXT, array_of
+from exdbsql.schema.syntax.parse import is_utility
+from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import is_built_in, read_array_suffix, read_type
 
@@ -174,11 +177,34 @@ def _values(session: CommandSession, found: Prepare, arguments: tuple[str, ...])
     if not arguments:
         return ()
     casts = [a if t is None else f"CAST(({a}) AS {t})" for a, t in zip_longest(arguments, found.types)]
+    for at, inferred in _inferred_casts(session, found, casts) if used > len(found.types) else ():
+        casts[at] = f"CAST(({arguments[at]}) AS {inferred})"
     shape, rows, _, _ = session.run(ParameterValues("SELECT " + ", ".join(casts)))
     assert rows is not None
     stored = {t.name: t.coerce for t in (REAL, array_of(REAL))}  # a result has reals in their output form
     pairs = zip(shape.columns or (), rows[0], strict=True)
     return tuple(stored[c.type_name](value) if c.type_name in stored else value for c, value in pairs)[: used or None]
+
+
+def _inferred_casts(session: CommandSession, found: Prepare, arguments: list[str]) -> Iterator[tuple[int, SqlType]]:
+    """The position and type of each undeclared parameter whose argument needs an assignment cast.
+
+    Strings are left out, because text is also the type of a parameter that takes any value, as in ``to_jsonb($1)``.
+    """
+    text, values = with_casts(found.text, found.types), ParameterValues("SELECT " + ", ".join(arguments))
+    if is_utility(text):
+        return
+    slots = session.check_preparable(text, text)[1].statement.slots
+    columns = session.check_preparable(values, values)[1].statement.columns or ()
+    for at, (slot, column) in enumerate(zip(slots, columns, strict=False)):
+        wanted = (slot.type or TEXT).unconstrained
+        if (
+            at >= len(found.types)
+            and not (column.type.is_text or wanted.is_text)
+            and column.type != wanted
+            and can_assign(column.type, wanted)
+        ):
+            yield at, wanted
 
 
 def _parameter_type(reader: TokenReader) -> str:

@@ -53,7 +53,7 @@ class Copying:
         session.block.check_not_failed()
         if session.consistency.catches_up:
             session.consistency.before_planning(text)
-        copy = resolved_statement(copy, text, session.names)
+        copy = resolved_statement(copy, session.names)
         assert isinstance(copy, Copy)
         copy = copy.with_default_encoding(self._output.encoding)
         run = session.date_style.run

@@ -245,7 +245,7 @@ class SessionPlans:
         try:
             found = self._prepare(sql, keep, parameters)
             if isinstance(found, WITH_NAMES):
-                found = self.resolved(found, sql)
+                found = self.resolved(found)
             missing = "" if keep else self._missing_table(found)
         except ProgrammingError as error:
             if error.sqlstate == states.SYNTAX_ERROR:
@@ -278,9 +278,9 @@ class SessionPlans:
             return store is not None and store.kind is REPLICATED
         return isinstance(found, PlannedStatement) and found.statement.calls_routines
 
-    def resolved(self, statement: Control, sql: str) -> Control:
+    def resolved(self, statement: Control) -> Control:
         """A utility statement with stored names."""
-        return resolved_statement(statement, sql, Names(self.catalog.dictionary, self.path))
+        return resolved_statement(statement, Names(self.catalog.dictionary, self.path))
 
     def _prepare(self, sql: str, keep: bool, parameters: Any) -> PlannedStatement | Control | DdlText:
         """Call `StatementCache.prepare`, and report truncated names. A protocol may prepare one statement repeatedly."""

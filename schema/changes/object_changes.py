@@ -8,7 +8,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.cascades import without_defaults_from, without_uses_of_type
 from exdbsql.schema.changes.object_renames import rename_sequence
-from exdbsql.schema.changes.table_changes import release_sequences, views_reading
+from exdbsql.schema.changes.table_changes import dependent_views, release_sequences, views_reading
 from exdbsql.schema.changes.type_rules import (
     check_composite,
     require_domain,
@@ -161,7 +161,7 @@ def drop_views(dictionary: "Dictionary", stmt: DropView) -> "Dictionary":
     """The dictionary without the views, which no other may read unless CASCADE says so."""
     gone = {name for name in stmt.names if name in dictionary.views}
     _require_known(dictionary, set(stmt.names) - gone, "view", dictionary.views, stmt.if_exists)
-    readers = views_reading(dictionary, gone) - gone
+    readers = dependent_views(dictionary, gone) - gone
     if readers and not stmt.cascade:
         message = f"cannot drop view {', '.join(sorted(gone))} because other objects depend on it"
         detail = "\n".join(f"view {name} depends on it" for name in sorted(readers))

@@ -1,15 +1,17 @@
 """Keeps stored text, signatures and triggers pointing at the same objects when names change or overloads appear."""
 
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name
 from exdbsql.schema.changes.routine_entries import with_routines
 from exdbsql.schema.changes.routine_uses import Use, call_name, called, database_of, described, entries_with
 from exdbsql.schema.changes.view_dependencies import resolver
-from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.ddl_statements import AlterDomain
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.queries import table_nodes
@@ -17,7 +19,7 @@ from exdbsql.schema.model.references import code_references, references_in, repl
 from exdbsql.schema.model.routine_lookup import support_functions
 from exdbsql.schema.model.routine_types import user_type_name, user_type_text
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.search_path import STORED_PATH, Names, SearchPath
 from exdbsql.schema.model.stored_calls import implied_label, trees
 from exdbsql.schema.model.stored_texts import Rewrite, StoredText, with_texts
 from exdbsql.schema.syntax import nodes
@@ -63,6 +65,8 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
         return replaced(text.text, edits)
 
     made = _with_callers(dictionary, names, rewrite)
+    for key, view in sorted(pair for pair in made.views.items() if "regproc" in pair[1].query.lower()):
+        made = with_values(made, "views", key, with_texts("views", view, partial(_with_constants, dictionary, renamed)))
     trigger_functions = {one.name: name for one, name in renamed.items() if not one.inputs}
     for part, key, value in entries_with(made, *(("routine", name) for name in names)):
         if part == "triggers":
@@ -73,6 +77,17 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
     new_names = {old.key: name for old, name in renamed.items()}
     found = (one for name in sorted(names) for one in made.routines[name] if one.key in new_names)
     return with_routines(made, {one: replace(one, name=new_names[one.key]) for one in found})
+
+
+def _with_constants(dictionary: "Dictionary", renamed: Mapping[Routine, str], text: StoredText) -> str:
+    """A text whose regproc and regprocedure constants follow their routines. Such constants have no terms."""
+    names, edits = Names(dictionary, SearchPath(database_of(text), (PUBLIC_SCHEMA,))), {}
+    for constant in (one for one in references_in(text.text) if one.kind == "routine"):
+        written = ".".join(map(quote_name, constant.parts)) + (constant.suffix or "")
+        with suppress(Error):  # It names a built-in or a dropped routine.
+            if new_name := renamed.get(resolver().named_routine(written, names)):
+                edits[constant.start, constant.end] = constant.spelled(names.qualified(new_name))
+    return replaced(text.text, edits)
 
 
 def _with_support(dictionary: "Dictionary", routine: Routine, renamed: Mapping[Routine, str]) -> Routine:

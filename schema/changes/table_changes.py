@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import combined_name, did_you_mean, quote_name, quote_text
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
@@ -73,7 +74,7 @@ def drop_tables(dictionary: "Dictionary", stmt: DropTable) -> "Dictionary":
     if not gone:
         return dictionary
     owned = {made.name for name in gone for made in dictionary.sequences_of(name)}
-    views = views_reading(dictionary, gone)
+    views = dependent_views(dictionary, gone | owned)
     blocked = _references(dictionary, gone)
     if not stmt.cascade:
         _require_unused(gone, blocked, views)
@@ -118,6 +119,20 @@ def views_reading(dictionary: "Dictionary", relations: set[str]) -> set[str]:
         more = {view.name for view in dictionary.views_reading(todo.pop())} - found
         found |= more
         todo += more
+    return found
+
+
+@overridable
+def dependent_views(dictionary: "Dictionary", relations: set[str]) -> set[str]:
+    """Like `views_reading`, with the views that name a relation in a constant such as ``'t'::regclass``."""
+    found: set[str] = set()
+    todo = list(relations)
+    for name in todo:
+        naming = dictionary.references.keys(("name", name), "views")
+        users = {one for one in naming if name in referenced_relations(dictionary.views[one].query)}
+        users.update(view.name for view in dictionary.views_reading(name))
+        todo += users - found
+        found |= users
     return found
 
 

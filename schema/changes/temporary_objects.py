@@ -10,6 +10,7 @@ from exdbsql.schema.model.access import Access, Acl
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dependencies import expression_terms
+from exdbsql.schema.model.named_routines import named_objects
 from exdbsql.schema.model.stored_calls import calls_in
 
 if TYPE_CHECKING:
@@ -84,6 +85,8 @@ def _with_routines(made: "Dictionary", below: "Dictionary", users: "Dictionary",
         if word == "routine" and names[0] in below.routines and names[0] not in found:
             found[names[0]] = below.routines[names[0]]
             terms += below.terms_of("routines", names[0])
+    callers = [one for overloads in (*found.values(), *users.routines.values()) for one in overloads]
+    found.update(named_objects(below, callers)[0])  # A body in a string has no terms.
     return replace(made, routines=made.routines.updated(found))
 
 

@@ -48,6 +48,7 @@ class ViewResolver:
     is_built_in_function: Callable[[str], bool]
     is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
     qualified_statement: Callable[[str, Routine | None, "Names"], str]
+    named_routine: Callable[[str, "Names"], Routine]
 
 
 _resolver: ViewResolver | None = None

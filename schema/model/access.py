@@ -257,9 +257,14 @@ class Access:
 
     def require_use(self, name: str, key: ObjectKey, *privileges: str) -> None:
         """Like `require`, for a relation that the role names. That also needs USAGE on its schema."""
+        if name != SUPERUSER:
+            self.require_cached(name, schema_key(key.name), "USAGE")
+            self.require_cached(name, key, *privileges)
+
+    def require_cached(self, name: str, key: ObjectKey, *privileges: str) -> None:
+        """Like `require`, for a check that is repeated for every row."""
         use = name, key, privileges
-        if name != SUPERUSER and use not in self._allowed_uses:  # nextval asks for every row
-            self.require(name, schema_key(key.name), "USAGE")
+        if name != SUPERUSER and use not in self._allowed_uses:
             self.require(name, key, *privileges)
             self._allowed_uses.add(use)
 

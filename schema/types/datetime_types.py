@@ -13,6 +13,7 @@ from typing import Any
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.number_types import has_invalid_padding
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened
 from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS, BadSpelling, microseconds, read_moment, read_time
@@ -98,6 +99,8 @@ def _parse_moment(name: str, text: str, hint: str) -> datetime:
 def parse_in_style(name: str, text: str, hint: str, *, time_only: bool = False) -> datetime:
     """Read a spelling that is not plain ISO 8601, under the DateStyle in force."""
     style = date_style.current.get()
+    if has_invalid_padding(text):
+        raise _bad_format(name, text, hint)
     if not time_only and (sign := _INFINITIES.get(text.strip().lower())):
         if not style.reads_infinity:
             raise _bad_format(name, text, ISO_ONLY_HINT)

@@ -14,6 +14,7 @@ import struct
 from collections.abc import Callable
 from contextvars import ContextVar
 from decimal import ROUND_HALF_UP, Decimal, InvalidOperation
+from string import whitespace
 from typing import Any, TypeVar
 
 from exdbsql.schema import sqlstate
@@ -204,17 +205,23 @@ def read_numeric(text: str) -> Decimal:
 
 
 def with_any_digits(function: Callable[..., T], *arguments: Any) -> T:
-    """Call a function whose casts accept the digits of all scripts. Indexed rows and stored defaults may have them."""
+    """Call a function whose casts accept the digits and spaces of all scripts, as indexed rows and defaults need."""
     try:
         return function(*arguments)
     except DataError as error:
-        if error.sqlstate != sqlstate.INVALID_TEXT_REPRESENTATION:
+        if error.sqlstate not in (sqlstate.INVALID_TEXT_REPRESENTATION, sqlstate.INVALID_DATETIME_FORMAT):
             raise
     token = _reads_any_digits.set(True)
     try:
         return function(*arguments)
     finally:
         _reads_any_digits.reset(token)
+
+
+@overridable
+def has_invalid_padding(text: str) -> bool:
+    """Whether spaces outside ASCII surround a value. They are valid only under `with_any_digits`."""
+    return text.strip() != text.strip(whitespace) and not _reads_any_digits.get()
 
 
 def _check_script(name: str, text: str) -> None:

@@ -17,6 +17,7 @@ from uuid import UUID
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.datetime_types import format_date, format_time, format_timestamp, format_timestamptz
+from exdbsql.schema.types.number_types import has_invalid_padding
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_text import format_array
 from exdbsql.schema.values.bytes_text import format_bytes
@@ -195,7 +196,7 @@ def boolean_conversions() -> Conversions:
 
     def parse(text: str) -> bool:
         word = text.strip().lower()
-        if word and word != "o":
+        if word and word != "o" and (text.isascii() or not has_invalid_padding(text)):
             if any(full.startswith(word) for full in _TRUE_WORDS):
                 return True
             if any(full.startswith(word) for full in _FALSE_WORDS):
@@ -210,7 +211,7 @@ def uuid_conversions() -> Conversions:
 
     def parse(text: str) -> UUID:
         found = _UUID_TEXT.fullmatch(text)
-        if found is None:
+        if found is None or (not text.isascii() and has_invalid_padding(text)):
             raise unreadable("uuid", text)
         return UUID(int=int(found[2].replace("-", ""), 16))
 

@@ -48,3 +48,10 @@ def test_an_index_reads_the_digits_that_stored_rows_may_have(con):
     con.execute("CREATE UNIQUE INDEX ON t ((code::int))")
     with pytest.raises(exdbsql.IntegrityError):
         con.execute("INSERT INTO t VALUES ('42')")
+
+
+def test_an_index_reads_the_spaces_that_stored_rows_may_have(con):
+    con.execute("CREATE TABLE t AS SELECT '\u00a0yes' AS flag")
+    con.execute("CREATE UNIQUE INDEX ON t ((flag::boolean))")
+    with pytest.raises(exdbsql.IntegrityError):
+        con.execute("INSERT INTO t VALUES ('t')")

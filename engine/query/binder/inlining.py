@@ -10,12 +10,13 @@ from exdbsql.engine.query.ir.expressions import Call, Clock, Compare, Const, Exp
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import called_routines, differs_per_call, needs_session
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements, own_path
+from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.engine.query.semantics.single_evaluation import may_be_repeated
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.model.named_routines import own_path
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax

@@ -117,7 +117,7 @@ class BriefExpressions:
 
 
 def _require_usage(catalog: Catalog, sequence: str, role: str) -> None:
-    catalog.dictionary.access.require_use(role, ObjectKey("sequence", sequence), "USAGE", "UPDATE")
+    catalog.dictionary.access.require_cached(role, ObjectKey("sequence", sequence), "USAGE", "UPDATE")
 
 
 def reads_context(parts: Any) -> bool:

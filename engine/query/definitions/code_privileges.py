@@ -6,20 +6,27 @@ Their calls cannot be checked as they happen. A statement therefore needs the pr
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
+from itertools import pairwise
 
 from exdbsql.engine.query.binder.definitions import ROW_REL, stored_expression
-from exdbsql.engine.query.definitions.index_routines import reachable
 from exdbsql.engine.query.ir.volatility import called_routines
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.base.tokens import Token, scan
+from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.errors import Error
 from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.named_routines import named_objects
+from exdbsql.schema.model.routine_types import POLYMORPHIC
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import note_names
+from exdbsql.schema.model.stored_texts import StoredText
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.types.domain_types import Domain
 
 
 def index_requirements(dictionary: Dictionary, table: Table, assigned: Collection[str] | None) -> Iterator[Requirement]:
@@ -35,6 +42,7 @@ def expression_requirements(dictionary: Dictionary, table: Table, text: str) -> 
     """The privileges for an expression over a row. The role "" is the one on whose behalf it runs."""
     called = list(called_routines(stored_expression(text, dictionary, table, ROW_REL, "a definition")[2]))
     yield from (Requirement(routine.key, "EXECUTE", "") for routine in called)
+    dictionary = _without_uncalled(dictionary, called)
     todo = [("", [one for one in called if not one.is_security_definer])]
     definers = {one.key: one for one in (*called, *_reached(dictionary, called)) if one.is_security_definer}
     todo += [(dictionary.access.acl(key).owner, [one]) for key, one in definers.items()]
@@ -52,8 +60,55 @@ def expression_requirements(dictionary: Dictionary, table: Table, text: str) -> 
                 yield Requirement(routine.key, "EXECUTE", role)
 
 
+def _without_uncalled(dictionary: Dictionary, roots: list[Routine]) -> Dictionary:
+    """The dictionary without the overloads that no call from the roots can choose."""
+    named, types = named_objects(dictionary, roots)
+    has_checks = any(isinstance(one, Domain) and one.checks for one in types.values())
+    if has_checks or all(len(overloads) == 1 for overloads in named.values()):
+        return dictionary
+    note_names(*named)
+    candidates = [one for overloads in named.values() for one in overloads]
+    todo, keys = list(roots), {one.key for one in roots}
+    for routine in todo:
+        for one in (*_callees(dictionary, routine, candidates), *_reached(dictionary, [replace(routine, body="")])):
+            if one.key not in keys:
+                keys.add(one.key)
+                todo.append(one)
+    kept = {name: tuple(one for one in overloads if one.key in keys) for name, overloads in named.items()}
+    return replace(dictionary, routines=dictionary.routines.updated(kept))
+
+
+def _callees(dictionary: Dictionary, routine: Routine, candidates: list[Routine]) -> Iterable[Routine]:
+    """The candidates that a body may call. If its types are known only when it runs, the argument counts decide."""
+    if routine.language == "sql" and not any(one in POLYMORPHIC for one in routine.types):
+        with suppress(Error):
+            return resolver().called_routines(StoredText(routine.body, "body", routine, ""), dictionary).values()
+    tokens = list(scan(routine.body))
+    if any(token.is_word("execute") for token in tokens):
+        return candidates
+    return [
+        one
+        for name, count in set(_argument_counts(tokens))
+        for one in candidates
+        if bare_name(one.name) == bare_name(name) and (one.kind != "function" or one.takes(count))
+    ]
+
+
+def _argument_counts(tokens: list[Token]) -> Iterator[tuple[str, int]]:
+    """The token before each pair of parentheses, with the number of items between them."""
+    names, counts = [], []
+    for before, token in pairwise(tokens):
+        if token.is_symbol("(", "["):
+            names.append(before.value)
+            counts.append(1)
+        elif counts and token.is_symbol(","):
+            counts[-1] += 1
+        elif counts and token.is_symbol(")", "]"):
+            yield names.pop(), counts.pop() - before.is_symbol("(")
+
+
 def _reached(dictionary: Dictionary, roots: Iterable[Routine]) -> list[Routine]:
-    return [one for overloads in reachable(dictionary, roots).routines.values() for one in overloads]
+    return [one for overloads in named_objects(dictionary, roots)[0].values() for one in overloads]
 
 
 def _without_bodies(dictionary: Dictionary, routines: Iterable[Routine]) -> Dictionary:

@@ -19,6 +19,7 @@ from exdbsql.engine.query.definitions.routine_resolution import (
     BindStatement,
     called_routines,
     is_member,
+    named_routine,
     qualified_statement,
     result_type,
 )
@@ -53,4 +54,4 @@ def view_resolver(bind: BindStatement) -> ViewResolver:
     """The functions that the dictionary calls. `bind` binds a statement of any kind."""
     queries = column_names, resolved_query, used_columns, adapted_query
     routines = partial(called_routines, bind), result_type, is_built_in_function, is_member
-    return ViewResolver(*queries, bind_expression, *routines, partial(qualified_statement, bind))
+    return ViewResolver(*queries, bind_expression, *routines, partial(qualified_statement, bind), named_routine)

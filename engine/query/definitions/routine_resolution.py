@@ -21,11 +21,16 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.ddl.resolving_reader import ResolvingReader
+from exdbsql.schema.ddl.routine_names import read_routine_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import as_table
 from exdbsql.schema.model.expressions import row_references
+from exdbsql.schema.model.named_routines import own_path
 from exdbsql.schema.model.references import replaced
+from exdbsql.schema.model.routine_lookup import find_routine
 from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
@@ -82,7 +87,8 @@ def _bound_statement(
         types = polymorphism([], [])
         assert types is not None
         variables = VariableUses(SqlArguments(typed_call(dictionary, routine, types)))
-        context = StatementContext.in_routine(parsed, Names(dictionary, STORED_PATH), variables)
+        path = own_path(routine) if routine.body_form == "string" else STORED_PATH
+        context = StatementContext.in_routine(parsed, Names(dictionary, path), variables)
     context.only_checks, context.node_types = True, {} if with_types else None
     bind(parsed.tree, context)
     return parsed.tree, context
@@ -93,6 +99,11 @@ def qualified_statement(bind: BindStatement, sql: str, routine: Routine | None, 
     bound = partial(_bound_statement, bind, sql, names.dictionary, routine, with_types=True)
     tree, context = in_utc(bind_stored, bound)
     return with_qualified_operators(sql, tree, context, names)
+
+
+def named_routine(text: str, names: Names) -> Routine:
+    """The routine for a name with an optional list of argument types. Raises the errors of `find_routine`."""
+    return find_routine(names.dictionary, read_routine_name(ResolvingReader(text, tokenize(text), names), "routine"))
 
 
 def is_member(folder: Manifest, function: str, types: Sequence[str] | None) -> bool:

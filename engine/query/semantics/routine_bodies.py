@@ -6,22 +6,13 @@ from collections.abc import Sequence
 
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable, Variables
 from exdbsql.schema.base.statements import StatementText, split_statements
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import SearchPath, split_identifiers
 
 
 def body_statements(routine: Routine) -> list[StatementText]:
     """The statements of a body. ``RETURN x`` is ``SELECT x``."""
     return split_statements(f"SELECT {routine.body}" if routine.body_form == "return" else routine.body)
-
-
-def own_path(routine: Routine) -> SearchPath:
-    """The search path of a routine that runs without a session: that of its SET clause, or else its schema and public."""
-    database, schema, _ = split_name(routine.name)
-    setting = dict(routine.settings).get("search_path")
-    schemas = (schema, PUBLIC_SCHEMA) if setting is None else split_identifiers(setting, ",")
-    return SearchPath(database, tuple(one for one in schemas if one != "$user"), is_stored=True)
 
 
 class SqlArguments(Variables):

@@ -26,6 +26,7 @@ class Copy:
 
     Attributes:
         table: its name, or "" for a query.
+        parts: of the name as it was written.
         columns: that were named; () for all.
         query: text of the query, or "".
         is_from: COPY FROM, else TO.
@@ -37,6 +38,7 @@ class Copy:
     """
 
     table: str
+    parts: tuple[str, ...]
     columns: tuple[str, ...]
     query: str
     is_from: bool
@@ -55,26 +57,20 @@ def read_copy(reader: TokenReader) -> Copy:
     """What follows COPY."""
     leading = {"format": BINARY} if reader.accept("binary") else {}
     position = reader.offset
-    table, query = "", ""
+    query = ""
+    parts: tuple[str, ...] = ()
     columns: tuple[str, ...] = ()
     if reader.next_is_symbol("("):
         query = reader.slice(*reader.inside_parentheses()).strip()
     else:
-        table = _table(reader)
+        parts = reader.dotted_name("the name of a table")
         columns = _column_list(reader) if reader.next_is_symbol("(") else ()
     is_from = _direction(reader, may_be_from=not query)
     file = _file(reader, is_from=is_from)
     with reader.at(reader.offset):
         options = options_of(_options(reader) | leading, is_from=is_from)
     where = _where(reader, is_from=is_from)
-    return Copy(table, columns, query, is_from, file, options, where, position, reader.text)
-
-
-def _table(reader: TokenReader) -> str:
-    name = reader.name("the name of a table")
-    while reader.accept_symbol("."):
-        name += "." + reader.name("the rest of the name")
-    return name
+    return Copy(".".join(parts), parts, columns, query, is_from, file, options, where, position, reader.text)
 
 
 def _column_list(reader: TokenReader) -> tuple[str, ...]:

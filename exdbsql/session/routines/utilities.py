@@ -131,7 +131,7 @@ class NestedUtility:
         if self._query is None:
             statement = cast(Control | DdlText, session.plans.prepare(self.sql))
         else:
-            created = session.plans.resolved(cast(Control, self._control), self.sql)
+            created = session.plans.resolved(cast(Control, self._control))
             session.pipeline.lock_weakly(self._query.plan().table_locks)
             parameters = self._query.with_tables(values)
             statement = replace(cast(CreateTableAs, created), planned=self._query.plan(), parameters=parameters)

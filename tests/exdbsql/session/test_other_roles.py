@@ -222,6 +222,17 @@ def test_a_new_role_does_not_inherit_the_temporary_objects_of_its_name(admin, bo
     assert rows(bob, "SELECT relowner FROM pg_class WHERE relname = 'own'") == [(0,)]
 
 
+def test_a_new_role_gets_no_rights_on_temporary_objects_from_its_name(admin):
+    admin.run("CREATE TEMP TABLE granted (a int)")
+    admin.run("GRANT ALL ON granted TO bob")
+    admin.run("SET ROLE bob")
+    admin.run("CREATE TEMP TABLE own (a serial)")
+    uses = ("TABLE own", "TABLE granted", "SELECT nextval('own_a_seq')", "INSERT INTO own VALUES (1)")
+    for sql in (*uses, "RESET ROLE", "DROP ROLE bob", "CREATE ROLE bob", "SET ROLE bob"):
+        admin.run(sql)
+    assert {error_of(admin, sql)[0] for sql in (*uses, "DROP TABLE own")} == {"42501"}
+
+
 def test_a_stored_name_needs_usage_on_its_schema(admin, ann):
     admin.run("CREATE SCHEMA vault")
     admin.run("CREATE FUNCTION vault.code() RETURNS int RETURN 7")
