@@ -32,4 +32,4 @@ def test_a_broken_rule_is_detected(monkeypatch, name):
     target, replacement, symptom = BROKEN[name]
     monkeypatch.setattr(target, replacement)
     with pytest.raises(Violation, match=symptom):
-        [FenceWorld(seed).run() for seed in (23, *range(40))]
+        [FenceWorld(seed).run() for seed in range(21, 100, 2)]

@@ -66,6 +66,9 @@ class FenceSession(TableSession):
         if core.phase not in IN_CLUSTER or core.membership.leaving:
             self.end()
             return
+        if self.node.id in world.dropped and world.now < world.stalls_at and world.seed % 2:
+            world.at(world.stalls_at - world.now, partial(self.later, self.commit))  # just before the revocation
+            return
         locks, self.has_requested = CommitLocks(self.owner, epoch=self.epoch), True
         self.weak.run_calls()
         number = world.hosts[self.node.id].submit(command(self.key, NEVER_STALE, 0), locks)
@@ -102,7 +105,8 @@ class Witness(Model):
 class FenceWorld(TableLockWorld):
     def __init__(self, seed, trace=False):
         super().__init__(seed, trace, machine=partial(Witness, self))
-        self.proposed, self.last_commits, self.stalled_until = {}, {}, 0
+        self.proposed, self.last_commits = {}, {}
+        self.stalls_at = self.stalled_until = 0
         self.paused, self.dropped = None, set()
 
     def equip(self, node):
@@ -141,7 +145,8 @@ class FenceWorld(TableLockWorld):
                 self.paused = victim
             elif kind < 0.7:
                 self.dropped = {victim}
-                self.at(self.rng.randrange(600, 850), self.stall)
+                self.stalls_at = self.now + self.rng.randrange(600, 850)
+                self.at(self.stalls_at - self.now, self.stall)
             if self.rng.random() < 0.4:
                 self.at(self.rng.randrange(1200), super().change_leader)
             self.at(self.rng.choice([200, 900, 1300, 2800]), self.outage)
