@@ -7,6 +7,8 @@ INSTALLED := $(VENV)/.installed
 WORKERS ?= 3
 # These tests start real nodes, so they run in `make test-slow`.
 PROCESS_TESTS := tests/cluster/host tests/compatibility tests/e2e
+# The tests run earlier releases, which need these versions (tests/released.py).
+RELEASED_LIBRARIES := 'sqlglot>=30.29,<30.32' snowballstemmer==2.2.0
 # setuptools warns that a local folder can hide an editable install. Here both are the same folder.
 PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --quiet --disable-pip-version-check
 
@@ -40,6 +42,7 @@ $(INSTALLED): pyproject.toml
 	@$(PYTHON) -m venv $(VENV)
 	@$(PIP_INSTALL) --upgrade pip setuptools
 	@$(PIP_INSTALL) --editable '.[dev]'
+	@$(PIP_INSTALL) --upgrade --no-warn-conflicts --target $(VENV)/released $(RELEASED_LIBRARIES)
 	@$(PIP_INSTALL) --only-binary :all: 'mpi4py>=4.0' mpich || echo "MPI has no wheels for this system; the MPI tests are skipped"
 	@touch $@
 

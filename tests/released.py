@@ -24,6 +24,8 @@ LEVEL_1_COMMIT = "2b5eeb6c"
 LEVEL_2_COMMIT = "9c5b04e6"
 """The latest release, of feature level 2."""
 ROOT = Path(__file__).parent.parent
+LIBRARIES = Path(sys.prefix, "released")
+"""make installs here the versions of libraries that the releases require."""
 
 
 @functools.cache
@@ -44,7 +46,7 @@ def source(commit=COMMIT):
 
 def python(code, commit=COMMIT):
     """The command that runs `code` with the released package."""
-    select = f"import sys; sys.path.insert(0, {source(commit)!r})"
+    select = f"import sys; sys.path[:0] = {[source(commit), str(LIBRARIES)]!r}"
     select += "; import exdbsql; assert exdbsql.__file__.startswith(sys.path[0])"
     return [sys.executable, "-c", f"{select}\n{code}"]
 

@@ -4,6 +4,7 @@ import json
 
 import released
 
+import exdbsql
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
@@ -35,7 +36,7 @@ LOGGED_BY_THE_RELEASE = [
     "CREATE VIEW n6 AS SELECT CAST(b AS bpchar) FROM t",
     "CREATE VIEW n7 AS SELECT nextval(CAST('s' AS regclass))",
     *(f"ALTER TYPE e{i} RENAME TO renamed{i}" for i in (1, 2, 3)),
-    "CREATE VIEW n11 AS SELECT @ a AS a FROM t",
+    *["CREATE VIEW n11 AS SELECT @ a AS a FROM t"] * released.LIBRARIES.exists(),  # a later sqlglot parses it
     "CREATE VIEW n8 AS SELECT N'x'",
     "ALTER TABLE t ALTER b SET DEFAULT N'x'",
     "CREATE INDEX ON t (date(at))",
@@ -76,6 +77,7 @@ def test_a_replay_rejects_the_statements_that_the_release_rejects():
     statements = [*SCHEMA.split(";"), *OLD, *LOGGED_BY_THE_RELEASE]
     failed, digest, packed = json.loads(released.run(APPLY, *statements))
     assert failed == LOGGED_BY_THE_RELEASE
+    exdbsql.connect().close()  # it registers the compiler of definitions
     database = Database(Dictionary())
     outcomes = [text_ddl.apply_statement(database, at, "ddl", text) for at, text in enumerate(statements, 1)]
     assert [text for text, error in zip(statements, outcomes, strict=True) if error] == failed
