@@ -255,11 +255,13 @@ class Committer:
 
     def _check_epoch(self, transaction: Transaction) -> None:
         """Fail if the locks are lost. The log cannot fence a commit of node-local rows, so its node catches up first."""
-        if not goes_through_log(transaction):
-            if not self._locks.has_leader_locks:
-                return
-            if transaction.has_writes:
-                self._database.catch_up()
+        if goes_through_log(transaction):
+            self._locks.require_quorum()
+        elif not self._locks.has_leader_locks:
+            return
+        elif transaction.has_writes:
+            self._locks.require_quorum()
+            self._database.catch_up()
         if self._locks.has_lost_locks:
             raise locks_lost()
 

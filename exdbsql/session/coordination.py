@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from exdbsql.cluster.features import LEVEL_2_DDL, TABLE_LOCKS
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
+from exdbsql.cluster.locks.server import RECONNECT_S
 from exdbsql.cluster.locks.table import ALL, LockRequest, Space
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.commands.settings import Settings
@@ -27,7 +28,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.base.preemption import blocking
-from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError
+from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.lock_owner import POLL_S, Wanted
 from exdbsql.session.lock_status import lock_status
@@ -42,6 +43,8 @@ _CALLS: Final = -(2**63)
 """In the place of a sequence's id in `SessionValues`: the calls of a statement and their results."""
 
 _ADVISORY_MODES: Final = (modes.SHARE_LOCK, modes.EXCLUSIVE_LOCK)
+
+_QUORUM_POLLS: Final = round(RECONNECT_S / POLL_S)
 
 FIRST_EXCLUSION_S: Final = 0.05
 LONGEST_EXCLUSION_S: Final = 1.0
@@ -236,6 +239,15 @@ class SessionCoordination(SessionLocks):
         # An entry with DDL as text fails after any other DDL, so one lock orders all such commits.
         while not self.acquire(modes.CATALOG, [0], modes.EXCLUSIVE if self.waits else modes.COMMIT):
             continue  # the holder is committing, so the wait needs no bound
+
+    def require_quorum(self) -> None:
+        """Like `Database.require_quorum`. A transaction waits for the quorum as long as its locks outlast its loss."""
+        for _ in range(0 if self.epoch is None else _QUORUM_POLLS):
+            try:
+                return self.database.require_quorum()
+            except NoQuorumError:
+                self.pause()
+        return self.database.require_quorum()
 
     def _need_leader(self) -> None:
         self.database.require_quorum()

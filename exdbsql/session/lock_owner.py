@@ -431,6 +431,17 @@ class LockOwner:
         if thread > 0:
             running.thread = thread
 
+    def pause(self) -> None:
+        """Let other sessions run for `POLL_S`."""
+        running, thread = self._running, self._running.thread
+        if thread > 0:
+            running.shield()  # other fibers use the thread meanwhile
+        with blocking():
+            Call().wait(POLL_S)
+        if thread > 0:
+            running.thread = thread
+            self.check_cancelled()
+
     def check_cancelled(self) -> None:
         """Raise an error if the statement was cancelled or has timed out, or the session has ended."""
         if self.ended_by is not None:

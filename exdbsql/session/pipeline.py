@@ -221,7 +221,7 @@ class Pipeline:
             self.check_may_run(planned)
         elif self._in_cluster:
             if planned.writes_replicated:
-                self._database.require_quorum()
+                locks.require_quorum()
         elif not modes.steps:
             modes.checks_statements = False
         else:
@@ -245,7 +245,7 @@ class Pipeline:
             if not planned.writes_temporary:
                 self._block.check_writable(planned.shape.kind)
             if planned.writes_replicated:
-                self._database.require_quorum()
+                self._locks.require_quorum()
 
     def lock_weakly(self, wanted: TableLocks) -> None:
         """With waiting locks, take the table locks of a plan. The plan may be outdated afterwards."""

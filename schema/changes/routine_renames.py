@@ -65,8 +65,8 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
         return replaced(text.text, edits)
 
     made = _with_callers(dictionary, names, rewrite)
-    for key, view in sorted(pair for pair in made.views.items() if "regproc" in pair[1].query.lower()):
-        made = with_values(made, "views", key, with_texts("views", view, partial(_with_constants, dictionary, renamed)))
+    for part, key, view in entries_with(made, *(("routine constant", bare_name(name)) for name in names)):
+        made = with_values(made, part, key, with_texts(part, view, partial(_with_constants, dictionary, renamed)))
     trigger_functions = {one.name: name for one, name in renamed.items() if not one.inputs}
     for part, key, value in entries_with(made, *(("routine", name) for name in names)):
         if part == "triggers":
@@ -80,7 +80,7 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
 
 
 def _with_constants(dictionary: "Dictionary", renamed: Mapping[Routine, str], text: StoredText) -> str:
-    """A text whose regproc and regprocedure constants follow their routines. Such constants have no terms."""
+    """A text whose regproc and regprocedure constants follow their routines."""
     names, edits = Names(dictionary, SearchPath(database_of(text), (PUBLIC_SCHEMA,))), {}
     for constant in (one for one in references_in(text.text) if one.kind == "routine"):
         written = ".".join(map(quote_name, constant.parts)) + (constant.suffix or "")

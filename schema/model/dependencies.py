@@ -36,7 +36,7 @@ from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.queries import read_relations, types_in_query
-from exdbsql.schema.model.references import Reference, code_references, referenced_relations
+from exdbsql.schema.model.references import Reference, code_references, referenced_relations, references_in
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
@@ -217,6 +217,7 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         yield from (("columns", name) for name in sorted(read_relations(value.query)))
         yield from (("type", name) for name in sorted(types_in_query(value.query)))
         yield from _name_terms(value.query, split_name(key)[0])
+        yield from (("routine constant", one.parts[-1]) for one in references_in(value.query) if one.kind == "routine")
 
 
 @text_cache(4096)

@@ -106,7 +106,14 @@ def test_an_advisory_lock_that_is_reclaimed_too_late_is_detected(monkeypatch):
 
 
 def test_a_commit_releases_its_locks_without_a_further_message(monkeypatch):
-    dropped, send = [], Channel.send
-    monkeypatch.setattr(Channel, "send", lambda *all: send(*all) if all[2:] != (False,) else dropped.append(all))
+    """A RELEASE that only confirms is held back until its node has something else to send."""
+    held, send = {}, Channel.send
+
+    def hold_back(channel, message, is_urgent=True):
+        held.setdefault(channel, []).append(message)
+        while is_urgent and held[channel]:
+            send(channel, held[channel].pop(0))
+
+    monkeypatch.setattr(Channel, "send", hold_back)
     LockWorld(1).run()
-    assert dropped
+    assert any(held.values())

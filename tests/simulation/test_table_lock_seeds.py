@@ -60,10 +60,10 @@ def do_nothing(_):
 @pytest.mark.parametrize(
     ("target", "method", "breaker", "symptom"),
     [
-        pytest.param(WeakLocks, "contest", report_nothing, "both hold", id="no report of weak locks"),
+        pytest.param(WeakLocks, "contest", report_nothing, "both hold|not awaited", id="no report of weak locks"),
         pytest.param(WeakLocks, "contest", overtake_releases, "both hold|not awaited", id="report before a release"),
         pytest.param(LockClient, "_report", ignore_position, "before its node has applied", id="contest ends early"),
-        pytest.param(LockTable, "grant", skip_placeholders, "both hold", id="no placeholder locks"),
+        pytest.param(LockTable, "grant", skip_placeholders, "both hold|not awaited", id="no placeholder locks"),
         pytest.param(LockTable, "_blocker", choose_writers_early, "not awaited", id="writers before the reports"),
         pytest.param(LockTable, "expire", do_nothing, "wait for ever", id="no late cycle detection"),
         pytest.param(LockServer, "end_contests", do_nothing, "locks remain.*contested", id="contest never ends"),

@@ -103,6 +103,17 @@ def test_a_holder_keeps_its_locks_over_a_dropped_connection(cluster, connect, mo
     assert outcome(holder, "INSERT INTO passenger VALUES (1, 'kept'); COMMIT") == "done"
 
 
+@pytest.mark.parametrize(("refusals", "state"), [(3, "done"), (1000, "57P03")])
+def test_a_holder_waits_briefly_for_its_quorum(cluster, connect, monkeypatch, refusals, state):
+    def require_quorum():
+        if next(left, None):
+            raise exdbsql.NoQuorumError("no quorum")
+
+    holder, left = connect(1, "BEGIN; UPDATE flight SET touched = 2 WHERE id = 1"), iter([True] * refusals)
+    monkeypatch.setattr(cluster.node(1), "require_quorum", require_quorum)
+    assert outcome(holder, "COMMIT") == state
+
+
 def is_waiting(cluster):
     return not all(lock.granted for lock in cluster.databases[1].locks.listing() if lock.space[0] == "advisory")
 

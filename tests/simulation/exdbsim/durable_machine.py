@@ -40,6 +40,10 @@ class SimulatedNode:
         self.proposed = command, unheard
         raise Proposed
 
+    @property
+    def feature_level(self) -> int:
+        return self.replica.feature_level
+
     def supports_level(self, level: int) -> bool:
         return True
 
