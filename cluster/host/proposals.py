@@ -65,7 +65,8 @@ class Proposals:
         for submission in submissions:
             if submission.done:
                 continue
-            if refusal is not None:
+            # A lock holder had a quorum a moment ago. Like a proposal under way, it waits for `ProposalTimeout`.
+            if refusal is not None and (self.ended_by or submission.locks is None or submission.locks.epoch is None):
                 submission.settle(refusal)
                 continue
             try:

@@ -123,14 +123,18 @@ def views_reading(dictionary: "Dictionary", relations: set[str]) -> set[str]:
 
 
 @overridable
+def views_naming(dictionary: "Dictionary", relation: str) -> set[str]:
+    """The views that name a relation in a constant such as ``'t'::regclass``."""
+    candidates = dictionary.references.keys(("name", relation), "views")
+    return {one for one in candidates if relation in referenced_relations(dictionary.views[one].query)}
+
+
 def dependent_views(dictionary: "Dictionary", relations: set[str]) -> set[str]:
-    """Like `views_reading`, with the views that name a relation in a constant such as ``'t'::regclass``."""
+    """Like `views_reading`, with those of `views_naming`."""
     found: set[str] = set()
     todo = list(relations)
     for name in todo:
-        naming = dictionary.references.keys(("name", name), "views")
-        users = {one for one in naming if name in referenced_relations(dictionary.views[one].query)}
-        users.update(view.name for view in dictionary.views_reading(name))
+        users = views_naming(dictionary, name) | {view.name for view in dictionary.views_reading(name)}
         todo += users - found
         found |= users
     return found

@@ -11,11 +11,11 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.changes.table_changes import views_reading
+from exdbsql.schema.changes.table_changes import views_naming, views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.queries import mentioned_names
-from exdbsql.schema.model.references import referenced_relations, with_renamed_string, with_renamed_type
+from exdbsql.schema.model.references import with_renamed_string, with_renamed_type
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_texts import Rewrite, StoredText, with_texts
 from exdbsql.schema.model.table import Table, View
@@ -64,11 +64,6 @@ def resolver() -> ViewResolver:
     """Return the registered resolver."""
     assert _resolver is not None, "no view resolver is registered"
     return _resolver
-
-
-def _views_naming(dictionary: "Dictionary", relation: str) -> list[View]:
-    """The views that may name a relation in a string constant."""
-    return [dictionary.views[name] for name in sorted(dictionary.references.keys(("name", relation), "views"))]
 
 
 def may_use_column(view: View, column: str) -> bool:
@@ -152,10 +147,9 @@ def _with_views(dictionary: "Dictionary", views: Mapping[str, View]) -> "Diction
     return replace(dictionary.changed(views=dictionary.views.updated(views)), version=dictionary.version)
 
 
-@overridable
 def without_views_naming(dictionary: "Dictionary", sequence: str, *, cascade: bool) -> "Dictionary":
     """The dictionary without the views that take values from a sequence. Without `cascade`, such a view raises 2BP01."""
-    views = {view.name for view in _views_naming(dictionary, sequence) if sequence in referenced_relations(view.query)}
+    views = views_naming(dictionary, sequence)
     return _without(dictionary, views, f"sequence {sequence}", cascade) if views else dictionary
 
 

@@ -218,10 +218,14 @@ def with_any_digits(function: Callable[..., T], *arguments: Any) -> T:
         _reads_any_digits.reset(token)
 
 
-@overridable
 def has_invalid_padding(text: str) -> bool:
-    """Whether spaces outside ASCII surround a value. They are valid only under `with_any_digits`."""
-    return text.strip() != text.strip(whitespace) and not _reads_any_digits.get()
+    """Whether spaces outside ASCII surround a value. They are valid wherever `read_numeric` accepts them."""
+    try:
+        if text.strip() != text.strip(whitespace):
+            read_numeric("\N{NO-BREAK SPACE}0")
+    except DataError:
+        return True
+    return False
 
 
 def _check_script(name: str, text: str) -> None:

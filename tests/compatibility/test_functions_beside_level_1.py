@@ -135,4 +135,4 @@ def test_all_members_reach_the_same_verdict(tmp_path):
             new.execute("CREATE VIEW has_key AS SELECT jsonb_exists('{}', v) FROM t")
         cluster.upgrade(OLD)
         new.execute("INSERT INTO t VALUES ('d')")
-        assert cluster.status(NEW)["cluster"]["feature_level"] == 2
+        assert cluster.status(NEW)["cluster"]["feature_level"] == 3

@@ -28,6 +28,7 @@ CREATE TABLE widened (id int GENERATED ALWAYS AS IDENTITY); ALTER TABLE widened 
 CREATE UNIQUE INDEX i ON t (a); CREATE SEQUENCE s; CREATE VIEW v AS SELECT id FROM t
 """
 LEVEL_1 = [
+    "CREATE VIEW sized AS SELECT pg_table_size('t'::regclass) AS c",
     "CREATE TABLE alike (f boolean, n int, CHECK (f <=> n > 3))",
     "CREATE EXTENSION IF NOT EXISTS plpgsql WITH SCHEMA pg_catalog",
     "CREATE TABLE o1 (id int REFERENCES t, c text, d text DEFAULT lower('X')) /* feature level 2 */",
@@ -72,7 +73,6 @@ LEVEL_2 = [
                 "a::text REGEXP 'a'",
                 "a::text NOT RLIKE 'a'",
                 "pg_get_viewdef('v')",
-                "pg_table_size('t')",
                 "(SELECT count(*) FROM pg_settings)",
                 "a::numeric(2, -2)",
                 "json_object('{a,b}')",

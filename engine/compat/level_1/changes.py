@@ -13,7 +13,7 @@ from exdbsql.engine.txn.rebuilds import same_key
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.schema.changes import action_order, alter_changes, alter_identity, apply, enum_changes, view_dependencies
 from exdbsql.schema.changes.other_relations import for_actual_kind
-from exdbsql.schema.changes.table_changes import dependent_views, views_reading
+from exdbsql.schema.changes.table_changes import views_naming
 from exdbsql.schema.changes.view_dependencies import RelationChange, may_use_column
 from exdbsql.schema.model import sequences
 from exdbsql.schema.model.ddl_actions import AlterAction
@@ -53,15 +53,14 @@ def _one_by_one(_: AnyFunction, actions: Iterable[AlterAction]) -> list[tuple[Al
     alter_changes.without_sequence_defaults,
     alter_identity.with_sequence_type,
     enum_changes.with_renamed_literals,
-    view_dependencies.without_views_naming,
 )
 def _unchanged(_: AnyFunction, dictionary: Dictionary, *arguments: Any, **options: Any) -> Dictionary:
     return dictionary
 
 
-@LEVEL_1.replaces(dependent_views)
-def _dependent_views(_: AnyFunction, dictionary: Dictionary, relations: set[str]) -> set[str]:
-    return views_reading(dictionary, relations)
+@LEVEL_1.replaces(views_naming)
+def _no_views(_: AnyFunction, dictionary: Dictionary, relation: str) -> set[str]:
+    return set()
 
 
 @LEVEL_1.replaces(view_dependencies.views_using)

@@ -11,7 +11,7 @@ from exdbsql.engine.query.library.array_values import open_bounds
 from exdbsql.engine.query.runtime import arithmetic
 from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.types.number_types import has_invalid_padding, read_numeric, with_any_digits
+from exdbsql.schema.types.number_types import read_numeric, with_any_digits
 from exdbsql.schema.values.numbers import without_exponent
 
 
@@ -90,7 +90,7 @@ def _to_number(_: AnyFunction, text: str, template: str) -> Decimal:
     return templates.to_number(text, template)
 
 
-@LEVEL_1.replaces(read_numeric, has_invalid_padding)
+@LEVEL_1.replaces(read_numeric)
 def _read_any_script(current: AnyFunction, text: str) -> Any:
     """The digits and spaces of all scripts are accepted."""
     return with_any_digits(current, text)
