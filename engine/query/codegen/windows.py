@@ -214,7 +214,17 @@ class _Ordering:
 
     def column(self, call: WindowCall) -> str:
         """The variable of the list of values of one call."""
+        if call.name in _OF_OTHER_ROWS and not all(map(gives_the_same, call.args[2:])):
+            return self._with_volatile_default(call)
         return self.frame.assign(call.name, f"{self.name}.{self._call(call)}")
+
+    def _with_volatile_default(self, call: WindowCall) -> str:
+        """``lag`` or ``lead``. Ellipsis marks the rows that need the default, and only they evaluate it."""
+        values, offsets = map(self.source.values, call.args[:2])
+        marked = f"{self.name}.{call.name}({values}, {offsets}, [...] * {self.source.size})"
+        found, one = self.frame.assign("marked", f"iter({marked})"), self.module.name("value")
+        code = f"({self.expressions.value(call.args[2])}) if {one} is ... else {one}"
+        return self.frame.assign(call.name, f"[{code} {self.source.loop()} for {one} in [next({found})]]")
 
     def _call(self, call: WindowCall) -> str:
         if call.aggregate is not None:
