@@ -13,13 +13,17 @@ from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.alter_changes import drop_column
 from exdbsql.schema.changes.comment_moves import moved_comments
+from exdbsql.schema.changes.routine_uses import Use, described, entries_with
 from exdbsql.schema.changes.type_rules import check_composite, in_use
 from exdbsql.schema.changes.view_dependencies import resolver, with_renamed_constants
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.ddl_actions import DropColumn
+from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.row_types import find_type, relation_of, row_type_name
+from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Column, CommentKey, View
-from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.composite_types import Attribute, Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.nested_types import (
     converts_to,
@@ -29,7 +33,7 @@ from exdbsql.schema.types.nested_types import (
     with_element,
     with_parts,
 )
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -111,6 +115,8 @@ def with_current_types(before: "Dictionary", made: "Dictionary", statement: ddl.
         return made
     version, renames = made.version, _renames(before, made, statement, changed)
     for name in sorted(changed):
+        if _drops_field(before, statement, name):
+            _require_no_constructors(before, made, name)
         if name in renames and name not in before.types:
             made = with_renamed_constants(made, name, renames[name], is_type=True)
         elif name not in renames and find_type(made, name) is None:
@@ -123,6 +129,43 @@ def with_current_types(before: "Dictionary", made: "Dictionary", statement: ddl.
             ):
                 made = replace(made, views=_with_listed_fields(before, made))
     return replace(_refreshed(before, made, sorted(changed), renames, drops_attributes(statement)), version=version)
+
+
+def _drops_field(before: "Dictionary", statement: ddl.DdlStatement, name: str) -> bool:
+    match statement:
+        case ddl.AlterType(action=ddl.ChangeAttributes(changes)) if statement.name == name:
+            fields = dict(before.types[name].attributes or ())
+            return any(change.verb == "drop" and change.name in fields for change in changes)
+        case ddl.AlterTable(actions=actions) if statement.name == name:
+            return any(isinstance(one, DropColumn) and before.tables[name].has_column(one.name) for one in actions)
+    return False
+
+
+def _require_no_constructors(before: "Dictionary", made: "Dictionary", name: str) -> None:
+    """Refuse to drop a field while a literal or a ROW lists the fields, because its values would move to others.
+
+    Exactly these expressions fail to bind if the type has one more field.
+    """
+    if isinstance(old := before.types.get(name), Composite):
+        wider = before.changed(types=before.types.set(name, replace(old, members=(*old.members, Attribute("", TEXT)))))
+    else:
+        table = before.tables[name]
+        wider = before.changed(
+            tables=before.tables.set(name, replace(table, columns=(*table.columns, Column("", TEXT))))
+        )
+    wider = _refreshed(before, wider, [name], {}, drops=True)
+    for part, key, _ in entries_with(made, ("type", name)):
+        value = value_of(wider, part, key)
+        for text in () if value is None else texts_of(part, value):
+            try:
+                resolver().called_routines(text, wider)
+            except Error as error:
+                if error.sqlstate in (sqlstate.INVALID_TEXT_REPRESENTATION, sqlstate.CANNOT_COERCE):
+                    user = described(before, Use(text.owner, text.place, text.member))
+                    raise NotSupportedError(
+                        f'cannot drop a field of "{name}" while {user} lists its values by position',
+                        hint="Drop that definition, and create it again afterwards.",
+                    ) from None
 
 
 def drops_attributes(statement: ddl.DdlStatement) -> bool:

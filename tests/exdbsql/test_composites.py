@@ -193,3 +193,27 @@ def test_a_new_use_beside_a_concurrent_change(nodes, use, is_use_first):
     )
     for con in (first, second):
         assert '"note":null' in con.execute(f"SELECT to_json(late)::text FROM (SELECT {value}) s").fetchone()[0]
+
+
+@pytest.mark.parametrize(
+    "user",
+    [
+        "CREATE VIEW z AS SELECT ('(5,6)'::p).y",
+        "CREATE FUNCTION z() RETURNS int RETURN (ROW(5, 6)::p).y",
+        "CREATE TABLE z (a int DEFAULT ('(5,6)'::p).y)",
+    ],
+)
+@pytest.mark.parametrize(
+    ("create", "alter"),
+    [("TYPE p AS", "TYPE p DROP ATTRIBUTE x, ADD ATTRIBUTE w int"), ("TABLE p", "TABLE p DROP x, ADD w int")],
+)
+def test_stored_values_do_not_move_to_other_fields(create, alter, user):
+    con = exdbsql.connect()
+    con.autocommit = True
+    for sql in (f"CREATE {create} (x int, y int)", "CREATE VIEW by_name AS SELECT (NULL::p).y", user):
+        con.execute(sql)
+    with pytest.raises(exdbsql.NotSupportedError, match="by position"):
+        con.execute(f"ALTER {alter}")
+    con.execute(f"DROP {user.split()[1]} z")
+    con.execute(f"ALTER {alter}")
+    con.close()

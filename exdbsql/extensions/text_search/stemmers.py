@@ -5,6 +5,7 @@ directly, because the library's own lookup prefers PyStemmer, which may have oth
 """
 
 import hashlib
+import logging
 import re
 from collections.abc import Callable
 from functools import cache
@@ -49,6 +50,12 @@ def fingerprint(language: str) -> str:
 def stemmer(language: str) -> Callable[[str], str]:
     """A thread-safe stemmer."""
     note_library(_LIBRARY)
+    if fingerprint("english") != ENGLISH_2_2:
+        logging.getLogger("exdbsql").info(
+            "the %s stemmer is not that of snowballstemmer 2.2 and PostgreSQL 15. A few words do not match tsvector "
+            "values that were computed with those. Compute such values again, or install snowballstemmer==2.2.0.",
+            language,
+        )
     if language == "dutch" and _source("dutch_porter_stemmer"):  # Release 3 gave the name to another algorithm.
         language = "dutch_porter"
     algorithm = getattr(import_module(f"{_LIBRARY}.{language}_stemmer"), f"{language.title().replace('_', '')}Stemmer")
