@@ -13,6 +13,7 @@ from exdbsql.schema.changes.routine_uses import Use, call_name, called, database
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.ddl_statements import AlterDomain
+from exdbsql.schema.model.dependencies import routine_constant_term
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.references import code_references, references_in, replaced
@@ -65,7 +66,7 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
         return replaced(text.text, edits)
 
     made = _with_callers(dictionary, names, rewrite)
-    for part, key, view in entries_with(made, *(("routine constant", bare_name(name)) for name in names)):
+    for part, key, view in entries_with(made, *(routine_constant_term(bare_name(name)) for name in names)):
         made = with_values(made, part, key, with_texts(part, view, partial(_with_constants, dictionary, renamed)))
     trigger_functions = {one.name: name for one, name in renamed.items() if not one.inputs}
     for part, key, value in entries_with(made, *(("routine", name) for name in names)):

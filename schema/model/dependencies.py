@@ -217,7 +217,12 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         yield from (("columns", name) for name in sorted(read_relations(value.query)))
         yield from (("type", name) for name in sorted(types_in_query(value.query)))
         yield from _name_terms(value.query, split_name(key)[0])
-        yield from (("routine constant", one.parts[-1]) for one in references_in(value.query) if one.kind == "routine")
+        yield from (routine_constant_term(one.parts[-1]) for one in references_in(value.query) if one.kind == "routine")
+
+
+def routine_constant_term(name: str) -> Term:
+    """The term of a regproc constant. Terms are stored, so it has a kind that nodes of every level can check."""
+    return "name", f"{name}()"
 
 
 @text_cache(4096)
