@@ -95,6 +95,7 @@ class LockServer:
         """The absent nodes whose locks are unknown."""
         self._absent = dict.fromkeys(sorted(self._awaited), now + FIRST_CONNECT_S)
         """The times at which the absent nodes lose their locks."""
+        self._absent_since = dict.fromkeys(self._awaited, now)
         self._reclaiming: dict[int, list[Message]] = {}
         """The connected nodes whose RECLAIM has yet to arrive, and their messages that precede it."""
         self._fenced: set[int] = set()
@@ -115,16 +116,21 @@ class LockServer:
         else:
             self._without_weak_locks.add(node_id)
         if node_id in self._absent:
-            self._absent[node_id] = self.table.now + GRACE_S
+            self._await_for(node_id, GRACE_S)
 
     def disconnect(self, node_id: int) -> None:
         """Withdraw the requests of a node. It keeps its locks for `RECONNECT_S`."""
         if self._reclaiming.pop(node_id, None) is None or node_id in self._absent:
-            self._absent[node_id] = self.table.now + RECONNECT_S
+            self._await_for(node_id, RECONNECT_S)
         self.table.withdraw_node(node_id)
         if self.sequences is not None:
             self.sequences.withdraw_node(node_id)
             self.sequences.return_all()  # the nodes may be stopping one by one, and a return needs a quorum
+
+    def _await_for(self, node_id: int, wait_s: float) -> None:
+        """Set the deadline of an absent node. Repeated reconnections do not extend it without limit."""
+        since = self._absent_since.setdefault(node_id, self.table.now)
+        self._absent[node_id] = min(self.table.now + wait_s, since + RECONNECT_S + GRACE_S)
 
     def overdue(self) -> list[int]:
         """The absent nodes whose time has passed."""
@@ -168,6 +174,7 @@ class LockServer:
         """Forget a node's last connection. Its commits may be anywhere in the log, and the next holders must see them."""
         self._released_at = max(self._released_at, self._log.appended())
         self._absent.pop(node_id, None)
+        self._absent_since.pop(node_id, None)
         self._reclaiming.pop(node_id, None)
         self._reporters.discard(node_id)
         self._deferred = [entry for entry in self._deferred if entry[0] != node_id]

@@ -42,3 +42,13 @@ def test_the_table_lock_of_a_commit_under_way_stays_contested():
     server.receive(1, (messages.RECLAIM, (), 0))
     assert [message[2] for message in sent if message[0] == messages.CONTESTED] == [(7,)]
     assert RELATIONS in server.table.guarded
+
+
+def test_a_node_that_keeps_reconnecting_does_not_delay_all_locks_for_ever():
+    server = LockServer(0, [1], lambda *_: None, None, None)
+    for tenth in range(0, 32, 2):
+        server.table.now = tenth / 10
+        server.connect(1)
+        server.disconnect(1)
+        assert tenth > 20 or server.overdue() == []
+    assert server.overdue() == [1]
