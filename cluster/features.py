@@ -36,7 +36,7 @@ COLUMN_BATCHES: Final = 2
 LEVEL_3_DDL: Final = 3
 """Definitions that a node of level 2 cannot read or applies differently."""
 
-STORED_INDEX_KEYS: Final = 3
+ENTRY_INDEX_KEYS: Final = 3
 """Entries that carry the computed index keys of their rows, and snapshots with the recent ones."""
 
 LOCK_EPOCHS: Final = 3

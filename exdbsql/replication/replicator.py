@@ -22,7 +22,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import LEVEL_2_DDL, LOCK_EPOCHS, STORED_INDEX_KEYS
+from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LEVEL_2_DDL, LOCK_EPOCHS
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import NOT_APPENDED, Origin
@@ -404,8 +404,8 @@ class Replication:
     def _prefer_index_keys(self, transaction: Transaction) -> None:
         """The state machine learns of an activation only with the next entry, so the engine is told here."""
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
-            self.prefer_level(STORED_INDEX_KEYS)
-        self._engine.sends_keys = self.node.feature_level >= STORED_INDEX_KEYS
+            self.prefer_level(ENTRY_INDEX_KEYS)
+        self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
     def prefer_level(self, level: int) -> None:
         """Activate a feature level if all members support it. Otherwise they apply entries under earlier rules."""

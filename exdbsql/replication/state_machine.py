@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import COLUMN_BATCHES, LEVEL_3_DDL, STORED_INDEX_KEYS
+from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builder, Builds
@@ -102,7 +102,7 @@ class ReplicatedStateMachine:
             index_rules.use_level(self._engine, level)
             self._engine.records_layouts = level >= LEVEL_3_DDL
             self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
-            self._engine.sends_keys = self._engine.certification.claims.are_required = level >= STORED_INDEX_KEYS
+            self._engine.sends_keys = self._engine.certification.claims.are_required = level >= ENTRY_INDEX_KEYS
             self._by_column = level >= COLUMN_BATCHES
 
     def bound_chunks(self, max_rows: int, max_bytes: int) -> None:

@@ -18,7 +18,6 @@ from exdbsql.cluster.features import LEVEL_2_DDL, TABLE_LOCKS
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.locks.server import RECONNECT_S
 from exdbsql.cluster.locks.table import ALL, LockRequest, Space
-from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.notifications import Notification
@@ -27,7 +26,6 @@ from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import lock_modes as modes
-from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.lock_owner import POLL_S, Wanted
@@ -241,7 +239,7 @@ class SessionCoordination(SessionLocks):
             continue  # the holder is committing, so the wait needs no bound
 
     def require_quorum(self) -> None:
-        """Like `Database.require_quorum`. A transaction waits for the quorum as long as its locks outlast its loss."""
+        """Like `Database.require_quorum`. A lock holder first waits up to `RECONNECT_S` for the quorum."""
         for _ in range(0 if self.epoch is None else _QUORUM_POLLS):
             try:
                 return self.database.require_quorum()
@@ -293,8 +291,7 @@ class SessionCoordination(SessionLocks):
                 break
             else:
                 self.check_cancelled()
-                with blocking():
-                    Call().wait(POLL_S)
+                self.pause()
         if self.ended_by is not None:
             raise self.ended_by
 

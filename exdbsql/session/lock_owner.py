@@ -46,6 +46,7 @@ LONGEST_BACKOFF: Final = 63
 """The most statements that take their locks at once after commits without locks have failed."""
 
 _FENCED: Final = EXPLICIT & ~ACCESS_SHARE_LOCK
+"""The modes whose loss prevents a commit."""
 
 _NO_LOCK: Final = ("none",)
 """The space of a request that stands for another wait for the leader."""

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 
 from sqlglot import Dialect, exp
 from sqlglot.errors import ErrorLevel, ParseError
-from sqlglot.tokens import Token, TokenType  # type: ignore[attr-defined, unused-ignore]
+from sqlglot.tokens import Token, TokenType  # type: ignore[attr-defined, unused-ignore]  # exports vary by version
 
 from exdbsql.schema.base.caches import text_cache
 

@@ -7,7 +7,7 @@ import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster.features import STORED_INDEX_KEYS
+from exdbsql.cluster.features import ENTRY_INDEX_KEYS
 from exdbsql.engine.txn import constraints
 from exdbsql.schema.base import outside_data
 from exdbsql.schema.values import time_zones
@@ -52,7 +52,7 @@ class Shifts(EngineMachine):
         self.use_level(0)
 
     def use_level(self, level):
-        super().use_level(STORED_INDEX_KEYS)
+        super().use_level(ENTRY_INDEX_KEYS)
 
     def command(self, rng):
         Zone.hours = self.hours
