@@ -19,7 +19,7 @@ from report import duration, header, report
 
 import exdbsql
 from exdbsql.session.session import Session
-from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 RECORDING = re.compile(r"\b(timer|usage|started|counters)\b")
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.query.binder import routine_calls
-from exdbsql.engine.query.binder.dml import ChangeBinder
-from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.limits import without_needless_limit
-from exdbsql.engine.query.binder.merge import bind_merge
-from exdbsql.engine.query.binder.query import QueryBinder
-from exdbsql.engine.query.binder.with_clause import CommonTables
+from exdbsql.engine.query.binder.changes.dml import ChangeBinder
+from exdbsql.engine.query.binder.changes.merge import bind_merge
+from exdbsql.engine.query.binder.queries.limits import without_needless_limit
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.queries.with_clause import CommonTables
+from exdbsql.engine.query.binder.routines import routine_calls
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.definitions.code_privileges import index_requirements
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk

@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder import literal_lists
-from exdbsql.engine.query.binder.locking_clauses import locked_tables
+from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.bulk import compile_bulk
 from exdbsql.engine.query.codegen.changes import assigned_columns
 from exdbsql.engine.query.codegen.function import compile_statement, compile_stream

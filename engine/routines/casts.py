@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.engine.query.binder import domain_casts
+from exdbsql.engine.query.binder.scalars import domain_casts
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler

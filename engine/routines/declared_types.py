@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from exdbsql.engine.query.binder.casts import declared_type
 from exdbsql.engine.query.binder.row_types import completed
+from exdbsql.engine.query.binder.scalars.casts import declared_type
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError

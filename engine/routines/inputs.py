@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from exdbsql.engine.query.binder.simple_expressions import bind_expression
+from exdbsql.engine.query.binder.routines.simple_expressions import bind_expression
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.txn.routine_host import RoutineHost, Variable, Variables

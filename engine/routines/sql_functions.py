@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from exdbsql.engine.query.bind_statement import result_columns
-from exdbsql.engine.query.binder.routine_calls import typed_call
+from exdbsql.engine.query.binder.routines.routine_calls import typed_call
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.polymorphism import Polymorphism

@@ -10,12 +10,12 @@ from exdbsql.schema.model.search_path import Names
 if TYPE_CHECKING:
     from exdbsql.backup.source import BackupSource
     from exdbsql.commands.cluster_calls import NodeCalls
-    from exdbsql.commands.control import Modes
+    from exdbsql.commands.configuration.settings import Settings
     from exdbsql.commands.copy.copy_in import CopyIn
     from exdbsql.commands.declared_cursors import OpenCursor
+    from exdbsql.commands.planning.statement_cache import PlannedStatement, StatementCache
     from exdbsql.commands.prepared import Prepare
-    from exdbsql.commands.settings import Settings
-    from exdbsql.commands.statement_cache import PlannedStatement, StatementCache
+    from exdbsql.commands.syntax.control import Modes
     from exdbsql.common.result import Answer, Parameters
     from exdbsql.engine.database import Database as Engine
     from exdbsql.engine.mvcc.catalog import Catalog

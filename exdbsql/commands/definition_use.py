@@ -6,7 +6,9 @@ They end transactions, change settings, and inspect or repair the cluster. None 
 from typing import Final
 
 from exdbsql.commands.cluster_statements import AlterCluster
-from exdbsql.commands.control import (
+from exdbsql.commands.declared_cursors import Close
+from exdbsql.commands.prepared import Deallocate
+from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
     Discard,
@@ -19,8 +21,6 @@ from exdbsql.commands.control import (
     Show,
     parse_control,
 )
-from exdbsql.commands.declared_cursors import Close
-from exdbsql.commands.prepared import Deallocate
 from exdbsql.schema.errors import Error
 
 _INDEPENDENT: Final = (

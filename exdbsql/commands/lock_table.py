@@ -1,8 +1,8 @@
 """Executes LOCK TABLE. It takes no snapshot, so the next statement sees what the previous holder committed."""
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.control import LockTables, Modes
-from exdbsql.commands.statement_cache import DefinitionsChanged
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged
+from exdbsql.commands.syntax.control import LockTables, Modes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK

@@ -22,9 +22,9 @@ from typing import Any, Final
 
 from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
 from exdbsql.commands.cluster_calls import NodeCalls, SessionWait
+from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, shown_name
 from exdbsql.commands.context import CommandDatabase, CommandSession
-from exdbsql.commands.control import Show
-from exdbsql.commands.setting_definitions import OF_TRANSACTION, shown_name
+from exdbsql.commands.syntax.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.stored_names import split_name, without_prefixes

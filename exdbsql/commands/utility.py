@@ -8,10 +8,26 @@ undo them.
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.commands.catalog_update import invalidate_constraints
 from exdbsql.commands.cluster_statements import AlterCluster, alter_cluster
+from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION
+from exdbsql.commands.configuration.stored_settings import check_stored_setting
 from exdbsql.commands.context import CommandDatabase, CommandSession
-from exdbsql.commands.control import (
+from exdbsql.commands.copy.running import run_copy
+from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.declared_cursors import Close, Declare, Fetch, run_cursor
+from exdbsql.commands.definitions.catalog_update import invalidate_constraints
+from exdbsql.commands.definitions.create_table_as import create_table_as
+from exdbsql.commands.definitions.ddl import execute_ddl
+from exdbsql.commands.definitions.materialized_views import materialize
+from exdbsql.commands.definitions.roles import AccessText, has_effect, parse_access, skips_unknown_role
+from exdbsql.commands.definitions.skip_notices import skip_notices
+from exdbsql.commands.definitions.truncate import truncate
+from exdbsql.commands.lock_table import lock_tables
+from exdbsql.commands.no_effect import NoEffect
+from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
+from exdbsql.commands.show import exchange_answer, show
+from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
     Control,
@@ -34,23 +50,7 @@ from exdbsql.commands.control import (
     Show,
     Truncate,
 )
-from exdbsql.commands.copy.running import run_copy
-from exdbsql.commands.copy.statement import Copy
-from exdbsql.commands.create_table_as import create_table_as
-from exdbsql.commands.ddl import execute_ddl
-from exdbsql.commands.declared_cursors import Close, Declare, Fetch, run_cursor
-from exdbsql.commands.lock_table import lock_tables
-from exdbsql.commands.materialized_view_syntax import Materialize
-from exdbsql.commands.materialized_views import materialize
-from exdbsql.commands.no_effect import NoEffect
-from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
-from exdbsql.commands.roles import AccessText, has_effect, parse_access, skips_unknown_role
-from exdbsql.commands.setting_definitions import OF_TRANSACTION
-from exdbsql.commands.show import exchange_answer, show
-from exdbsql.commands.skip_notices import skip_notices
-from exdbsql.commands.statement_cache import DdlText
-from exdbsql.commands.stored_settings import check_stored_setting
-from exdbsql.commands.truncate import truncate
+from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.index_problems import reindex
 from exdbsql.engine.txn.transaction import Transaction

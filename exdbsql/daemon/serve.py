@@ -35,7 +35,7 @@ from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.schema.base.collector import short_collections
 from exdbsql.server.service import SqlService
-from exdbsql.session.memory_budget import MemoryBudget, row_limit
+from exdbsql.session.limits.memory_budget import MemoryBudget, row_limit
 
 if TYPE_CHECKING:
     from exdbsql.metrics import HttpService

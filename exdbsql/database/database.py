@@ -13,8 +13,8 @@ from typing import Final, Self
 from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import LEVEL_2_DDL, LEVEL_3_DDL
 from exdbsql.cluster.threads import callbacks
-from exdbsql.commands.cache_budget import CacheBudget
-from exdbsql.commands.statement_cache import DdlText, StatementCache
+from exdbsql.commands.planning.cache_budget import CacheBudget
+from exdbsql.commands.planning.statement_cache import DdlText, StatementCache
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.database.reclaimer import Reclaimer
@@ -38,10 +38,10 @@ from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.session.databases import end_sessions
-from exdbsql.session.group_commit import GroupCommit
-from exdbsql.session.lock_manager import LockManager
+from exdbsql.session.limits.watchdog import Watchdog
+from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.session import Session
-from exdbsql.session.watchdog import Watchdog
+from exdbsql.session.transactions.group_commit import GroupCommit
 
 _END_TIMEOUT_S: Final = 5.0
 """How long `close` waits for what other threads run to stop."""

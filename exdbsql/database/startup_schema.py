@@ -12,9 +12,9 @@ from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Final
 
-from exdbsql.commands.control import parse_control
 from exdbsql.commands.copy.statement import Copy
-from exdbsql.commands.roles import STARTUP_DATABASE, hiding_passwords
+from exdbsql.commands.definitions.roles import STARTUP_DATABASE, hiding_passwords
+from exdbsql.commands.syntax.control import parse_control
 from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
 from exdbsql.database.script_reader import ScriptReader

@@ -105,7 +105,7 @@ class Cursor:
         self._check_open()
         self._forget()
         check_text(sql)
-        from exdbsql.commands.control import parse_control  # loads the SQL parser
+        from exdbsql.commands.syntax.control import parse_control  # loads the SQL parser
 
         statement = parse_control(sql)
         if not isinstance(statement, Statement) or statement.file is not None:

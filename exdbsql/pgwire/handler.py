@@ -25,7 +25,7 @@ from exdbsql.replication import commit_ids
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProtocolError
 from exdbsql.server.executors import Executor
-from exdbsql.session.concurrency_guard import as_error
+from exdbsql.session.limits.concurrency_guard import as_error
 from exdbsql.session.plans import SHORT_TEXT
 
 log = logging.getLogger("exdbsql.service")

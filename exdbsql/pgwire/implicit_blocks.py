@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.commands.control import Commit, Release, Rollback, RollbackTo, parse_control
+from exdbsql.commands.syntax.control import Commit, Release, Rollback, RollbackTo, parse_control
 from exdbsql.commands.utility import NO_TRANSACTION
 from exdbsql.pgwire.statements import Statement
 from exdbsql.schema import sqlstate as states

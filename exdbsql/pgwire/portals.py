@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.control import parse_control
 from exdbsql.commands.declared_cursors import Fetch, OpenCursor
 from exdbsql.commands.result_rows import ResultRows
+from exdbsql.commands.syntax.control import parse_control
 from exdbsql.common.result import Answer
 from exdbsql.pgwire.statements import Statement
 from exdbsql.schema import sqlstate as states

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.commands.setting_definitions import SETTINGS
+from exdbsql.commands.configuration.setting_definitions import SETTINGS
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError

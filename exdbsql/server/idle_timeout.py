@@ -5,8 +5,8 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from exdbsql.commands.setting_definitions import milliseconds
-from exdbsql.commands.settings import Values
+from exdbsql.commands.configuration.setting_definitions import milliseconds
+from exdbsql.commands.configuration.settings import Values
 from exdbsql.common.interface import IDLE
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.session.session import Session

@@ -16,7 +16,7 @@ from typing import Final
 
 from greenlet import getcurrent, greenlet
 
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.result import Answer, Parameters
 from exdbsql.schema.base.preemption import preempted
 from exdbsql.session.forecast import Overrun

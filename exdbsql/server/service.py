@@ -27,7 +27,7 @@ from exdbsql.auth.authenticator import Authenticator, AuthPolicy
 from exdbsql.auth.limits import Refusable
 from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.threads.fibers import Fibers
-from exdbsql.commands.setting_definitions import SERVER_VERSION
+from exdbsql.commands.configuration.setting_definitions import SERVER_VERSION
 from exdbsql.common.address import Address, SharedName
 from exdbsql.common.forking import close_in_children, let_go
 from exdbsql.common.shared_socket import BACKLOG, is_strangers, listen_as

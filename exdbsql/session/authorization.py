@@ -5,8 +5,8 @@ the plan to a cache for its identity. An entry of that cache belongs to one dict
 A cached statement therefore needs no check. The built-in superuser uses the cache of all plans.
 """
 
-from exdbsql.commands.settings import Settings, usable_settings
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.configuration.settings import Settings, usable_settings
+from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.schema import sqlstate as states
@@ -14,7 +14,7 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 
 class Authorization:

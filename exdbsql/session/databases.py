@@ -4,7 +4,7 @@ from threading import Thread
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.commands.stored_settings import check_stored_setting
+from exdbsql.commands.configuration.stored_settings import check_stored_setting
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase, command_tag

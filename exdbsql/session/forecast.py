@@ -2,16 +2,16 @@
 
 from typing import Final
 
-from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatement
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.result import Parameters
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types.value_size import room_behind
-from exdbsql.session.consistency import Consistency
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.plans import SessionPlans
-from exdbsql.session.read_committed import replays_soon
-from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.transactions.consistency import Consistency
+from exdbsql.session.transactions.read_committed import replays_soon
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 FEW_ROWS: Final = 1000
 """A commit of so many rows takes some milliseconds at most."""

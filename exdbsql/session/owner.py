@@ -12,10 +12,10 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.monitoring.statistics import Statistics
     from exdbsql.replication.node_storage import NodeStorage
-    from exdbsql.session.group_commit import GroupCommit
-    from exdbsql.session.lock_manager import LockManager
+    from exdbsql.session.limits.watchdog import Watchdog
+    from exdbsql.session.locking.lock_manager import LockManager
     from exdbsql.session.session import Session
-    from exdbsql.session.watchdog import Watchdog
+    from exdbsql.session.transactions.group_commit import GroupCommit
 
 
 class SessionOwner(CommandDatabase, Protocol):

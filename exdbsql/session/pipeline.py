@@ -19,7 +19,7 @@ from time import perf_counter
 from typing import Any
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
-from exdbsql.commands.statement_cache import SMALL_BATCH, DefinitionsChanged, PlannedStatement
+from exdbsql.commands.planning.statement_cache import SMALL_BATCH, DefinitionsChanged, PlannedStatement
 from exdbsql.common.cancellation import BUSY, StatementCancelled
 from exdbsql.common.result import Answer, Parameters
 from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS, WriteFastPath
@@ -28,16 +28,16 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import FAST_S
 from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.errors import ConflictError, Error, InterfaceError
-from exdbsql.session.commits import Committer
-from exdbsql.session.concurrency_guard import ConcurrencyGuard
-from exdbsql.session.consistency import Consistency
-from exdbsql.session.coordination import SessionCoordination
 from exdbsql.session.forecast import Overrun
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.plans import SessionPlans
-from exdbsql.session.read_committed import Call, follow, follow_in_routine, kept_rows, log_read, run_logged
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.streams import RowStream, Streams
-from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.transactions.commits import Committer
+from exdbsql.session.transactions.consistency import Consistency
+from exdbsql.session.transactions.read_committed import Call, follow, follow_in_routine, kept_rows, log_read, run_logged
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities, match_savepoint
 
 Offload = Callable[[Callable[[], Answer]], Answer]

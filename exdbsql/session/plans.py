@@ -9,12 +9,12 @@ from contextlib import suppress
 from threading import get_ident
 from typing import Any, Final
 
-from exdbsql.commands.control import Control, Truncate
+from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.copy.statement import Copy
-from exdbsql.commands.resolution import WITH_NAMES, resolved_statement
-from exdbsql.commands.roles import AccessText, hide_passwords
-from exdbsql.commands.settings import Settings
-from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
+from exdbsql.commands.definitions.roles import AccessText, hide_passwords
+from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement, StatementCache
+from exdbsql.commands.syntax.control import Control, Truncate
+from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.txn.catalogs import SessionCatalog
@@ -28,9 +28,9 @@ from exdbsql.schema.model.access import ObjectKey, denied
 from exdbsql.schema.model.search_path import Names, SearchPath, split_identifiers
 from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.session.authorization import Authorization, redact_values
-from exdbsql.session.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.owner import SessionOwner
-from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 SHORT_TEXT: Final = 4096
 """The longest text whose literals an event loop extracts."""

@@ -11,13 +11,13 @@ from time import monotonic, perf_counter, sleep
 from typing import Any, TypeVar
 
 from exdbsql.commands.cluster_calls import NodeCalls
+from exdbsql.commands.configuration.setting_definitions import kilobytes, milliseconds
+from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.prepared import Prepare
-from exdbsql.commands.setting_definitions import kilobytes, milliseconds
-from exdbsql.commands.settings import Settings
-from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN, SessionInterface
 from exdbsql.common.notifications import Notification
@@ -34,24 +34,24 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
-from exdbsql.session.activity import Activity
-from exdbsql.session.commits import Committer
-from exdbsql.session.concurrency_guard import ConcurrencyGuard
-from exdbsql.session.consistency import Consistency
-from exdbsql.session.coordination import SessionCoordination
 from exdbsql.session.databases import check_database_statement, chosen_database
 from exdbsql.session.forecast import Forecast
-from exdbsql.session.held_state import HeldState
-from exdbsql.session.memory_budget import HISTORY_BYTES
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.limits.held_state import HeldState
+from exdbsql.session.limits.memory_budget import HISTORY_BYTES
+from exdbsql.session.limits.watchdog import Limits
+from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.routines.host import SessionHost
-from exdbsql.session.setting_functions import SettingFunctions
 from exdbsql.session.statement_timer import StatementTimer
-from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.system.activity import Activity
+from exdbsql.session.system.setting_functions import SettingFunctions
+from exdbsql.session.transactions.commits import Committer
+from exdbsql.session.transactions.consistency import Consistency
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities
-from exdbsql.session.watchdog import Limits
 
 T = TypeVar("T")
 

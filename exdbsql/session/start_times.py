@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from exdbsql.session.statement_timer import StatementTimer
-    from exdbsql.session.transaction_block import TransactionBlock
+    from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 
 class SessionStartTimes:

@@ -7,8 +7,8 @@ from math import inf
 from time import perf_counter, time
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.commands.setting_definitions import LOG_DURATION, milliseconds
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.configuration.setting_definitions import LOG_DURATION, milliseconds
+from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.result import Answer
 from exdbsql.monitoring.query_text import for_log
 from exdbsql.monitoring.statements import CREDIT, FAST_S, NO_USAGE, TIMED_FIRST, Usage

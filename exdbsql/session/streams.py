@@ -15,7 +15,7 @@ from time import perf_counter
 from typing import Any, Final
 from weakref import WeakSet
 
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Row
 from exdbsql.engine.query.replanning import Run
@@ -26,9 +26,9 @@ from exdbsql.schema.base.decimal_context import NumericContext
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import room_behind
-from exdbsql.session.concurrency_guard import ConcurrencyGuard, as_error
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error
+from exdbsql.session.limits.watchdog import StatementTimedOut
 from exdbsql.session.statement_timer import StatementTimer
-from exdbsql.session.watchdog import StatementTimedOut
 
 BATCH_ROWS: Final = 2000
 """A batch ends after so many rows. READ COMMITTED can repeat a query only if it is complete by then."""

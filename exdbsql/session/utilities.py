@@ -8,7 +8,10 @@ from time import perf_counter
 from typing import Final
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.control import (
+from exdbsql.commands.declared_cursors import Declare
+from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
+from exdbsql.commands.prepared import Prepare
+from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
     Control,
@@ -20,19 +23,16 @@ from exdbsql.commands.control import (
     RollbackTo,
     SetSavepoint,
 )
-from exdbsql.commands.declared_cursors import Declare
-from exdbsql.commands.prepared import Prepare
-from exdbsql.commands.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.values.date_style import DEFAULT
-from exdbsql.session.commits import Committer
-from exdbsql.session.concurrency_guard import ConcurrencyGuard, as_error
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.statement_timer import StatementTimer
-from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.transactions.commits import Committer
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 _BEGUN: Final[Answer] = (Shape("BEGIN"), None, 0, None)
 _COMMITTED: Final[Answer] = (Shape("COMMIT"), None, 0, None)

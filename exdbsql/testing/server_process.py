@@ -24,8 +24,8 @@ from exdbsql.schema.base.allocator import release_free_memory
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.server.service import SqlService
-from exdbsql.session.memory_budget import MemoryBudget, row_limit
-from exdbsql.session.process_memory import resident_bytes
+from exdbsql.session.limits.memory_budget import MemoryBudget, row_limit
+from exdbsql.session.limits.process_memory import resident_bytes
 
 _MEMORY: Final = "25%"
 _LARGE_BYTES: Final = 32 * 2**20

@@ -14,7 +14,7 @@ from itertools import takewhile
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion, PathCompleter
 from prompt_toolkit.document import Document
 
-from exdbsql.commands.setting_definitions import SETTINGS
+from exdbsql.commands.configuration.setting_definitions import SETTINGS
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.connection.words import Word, inside_literal, open_body, unquoted, words
 from exdbsql.shell.editor.vocabulary import KEYWORDS, function_names

@@ -32,7 +32,7 @@ KEYWORDS = tuple(dict.fromkeys((*_KEYWORDS.split(), *_OWN_KEYWORDS.split(), *_OF
 @cache
 def function_names() -> tuple[str, ...]:
     """The functions to complete, common ones first. The first call loads the engine."""
-    from exdbsql.engine.query.binder.special_functions import FORMS
+    from exdbsql.engine.query.binder.functions.special_functions import FORMS
     from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
     from exdbsql.engine.query.functions.registry import REGISTRY
     from exdbsql.schema.base.manifests import manifests

@@ -36,7 +36,7 @@ _LARGE = 1024 * 1024
 def _parse_copy(sql: str) -> Copy | None:
     if first_word(sql) != "COPY":
         return None
-    from exdbsql.commands.control import parse_control  # loads the SQL parser
+    from exdbsql.commands.syntax.control import parse_control  # loads the SQL parser
 
     statement = parse_control(sql)
     return statement if isinstance(statement, Copy) else None

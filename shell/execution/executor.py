@@ -76,7 +76,7 @@ def run_statement(context: Context, sql: str, where: str = "") -> Outcome:
     if result.tag.partition(" ")[0] in _CHANGES_NAMES:
         context.catalog.refresh(context.link)
     if result.tag in ("SET", "RESET") and context.script is not None:
-        from exdbsql.commands.control import SetVariable, parse_control  # loads the SQL parser
+        from exdbsql.commands.syntax.control import SetVariable, parse_control  # loads the SQL parser
 
         match parse_control(sql):
             case SetVariable("client_encoding" | "all", value):

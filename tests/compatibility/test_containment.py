@@ -35,7 +35,7 @@ def test_few_modules_ask_for_overrides_or_set_them():
     assert files_with(r"\b(active_overrides|overriding|fallbacks)\(") == {
         "engine/ddl/altered_rows.py",
         "engine/ddl/transactional.py",
-        "engine/query/binder/casts.py",
+        "engine/query/binder/scalars/casts.py",
         "engine/query/binder/definitions.py",
         "engine/txn/rebuilds.py",
         "exdbsql/database/database.py",

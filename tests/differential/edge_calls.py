@@ -15,7 +15,7 @@ from collections.abc import Iterator, Sequence
 import psycopg
 
 import exdbsql
-from exdbsql.engine.query.binder.calls import FORMS
+from exdbsql.engine.query.binder.functions.calls import FORMS
 from exdbsql.engine.query.functions.aggregates import BITS, REGRESSIONS
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function, Kind, Poly

@@ -14,7 +14,7 @@ import exdbsql
 from documents import BLOCK, DOCUMENTS, ROOT, blocks_of
 from exdbsql.client.options import ClientOptions
 from exdbsql.cluster.parameters import SslParameters, TcpParameters
-from exdbsql.commands.setting_definitions import SETTINGS
+from exdbsql.commands.configuration.setting_definitions import SETTINGS
 from exdbsql.daemon import config
 from exdbsql.shell.cli import main
 from exdbsql.shell.render.settings import BY_NAME as SHELL_SETTINGS

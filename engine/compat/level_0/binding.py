@@ -10,8 +10,8 @@ from exdbsql.engine.compat.level import LEVEL_0, AnyFunction
 from exdbsql.engine.compat.level_0 import datetime_reading
 from exdbsql.engine.compat.level_1.binding import Bind, bound_operand
 from exdbsql.engine.compat.level_1.dates import check_time_of_day, truncated
-from exdbsql.engine.query.binder import conditional, texts
-from exdbsql.engine.query.binder.expressions import ExpressionBinder, Methods, binding_methods
+from exdbsql.engine.query.binder.scalars import conditional, texts
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
 from exdbsql.engine.query.functions import conversions, reals, relative_dates
 from exdbsql.engine.query.functions.catalog_functions import without_session
 from exdbsql.engine.query.functions.signatures import Resolved

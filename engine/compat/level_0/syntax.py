@@ -6,8 +6,8 @@ from typing import Any, Final
 from exdbsql.engine.compat.level import LEVEL_0, AnyFunction
 from exdbsql.engine.compat.level_1 import grammar
 from exdbsql.engine.compat.level_1.old_spellings import closing
-from exdbsql.engine.query.binder.catalog_functions import system_type_name
-from exdbsql.engine.query.binder.texts import MATCH_OPERATORS
+from exdbsql.engine.query.binder.scalars.texts import MATCH_OPERATORS
+from exdbsql.engine.query.binder.system.catalog_functions import system_type_name
 from exdbsql.schema.base import tokens as lexer
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.syntax import nodes, operators, parse

@@ -7,22 +7,14 @@ from typing import Any, Final
 
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
-from exdbsql.engine.query.binder import (
-    calls,
-    casts,
-    catalog_functions,
-    rows,
-    structures,
-    system_columns,
-    system_relations,
-    table_functions,
-    whole_rows,
-)
-from exdbsql.engine.query.binder.expressions import ExpressionBinder, Methods, binding_methods
-from exdbsql.engine.query.binder.from_clause import FromBinder
-from exdbsql.engine.query.binder.group_by import GroupKeys
-from exdbsql.engine.query.binder.windows import WindowCalls
-from exdbsql.engine.query.binder.with_clause import CommonTables
+from exdbsql.engine.query.binder.functions import calls, table_functions
+from exdbsql.engine.query.binder.functions.windows import WindowCalls
+from exdbsql.engine.query.binder.queries.from_clause import FromBinder
+from exdbsql.engine.query.binder.queries.group_by import GroupKeys
+from exdbsql.engine.query.binder.queries.with_clause import CommonTables
+from exdbsql.engine.query.binder.scalars import casts, rows, structures, whole_rows
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
+from exdbsql.engine.query.binder.system import catalog_functions, system_columns, system_relations
 from exdbsql.engine.query.functions import relative_dates, signatures
 from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, IsDistinct

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from exdbsql.engine.compat import allow_list
-from exdbsql.engine.query.binder.with_clause import free_names
+from exdbsql.engine.query.binder.queries.with_clause import free_names
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.reader import Reader
 from exdbsql.schema.syntax.tree import walk

@@ -6,8 +6,8 @@ from contextlib import suppress
 from itertools import product
 from typing import Final
 
-from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.query import QueryBinder
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, null

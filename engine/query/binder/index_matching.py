@@ -19,8 +19,8 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.index_inputs import is_functional
 from exdbsql.engine.query.binder.definitions import is_corrected, selected
-from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.query import QueryBinder
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.ir.expressions import (
     Call,

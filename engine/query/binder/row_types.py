@@ -32,7 +32,7 @@ def completed(dictionary: Dictionary, t: SqlType) -> SqlType:
 
 def view_row_type(dictionary: Dictionary, view: View) -> Composite:
     """The type of a view's rows."""
-    from exdbsql.engine.query.binder.query import QueryBinder  # That module imports the expression binder.
+    from exdbsql.engine.query.binder.queries.query import QueryBinder  # That module imports the expression binder.
 
     note_names(view.name)
     parsed = parse_statement(view.query)

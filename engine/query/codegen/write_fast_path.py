@@ -175,7 +175,7 @@ class _Compiler(ChangeCompiler):
         return self.proof.unless(refused if self._draws_in_cluster else f"needs and {refused}")  # a trial must end here
 
     def _logging(self, outcome: str) -> list[str]:
-        """Lines that add an entry to the log; see :mod:`exdbsql.session.read_committed`."""
+        """Lines that add an entry to the log; see :mod:`exdbsql.session.transactions.read_committed`."""
         if not self.steps & LOGS:
             return []
         values, drawn = "".join(f"{name}, " for name in self.signature.variables), self._drawn()

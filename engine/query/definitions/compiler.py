@@ -4,8 +4,8 @@ from functools import partial
 from typing import Final
 
 from exdbsql.engine.mvcc.definition_compiler import DefinitionCompiler
-from exdbsql.engine.query.binder.calls import is_built_in_function
 from exdbsql.engine.query.binder.definitions import check_view
+from exdbsql.engine.query.binder.functions.calls import is_built_in_function
 from exdbsql.engine.query.definitions.expression_checks import (
     bind_expression,
     change_is_volatile,

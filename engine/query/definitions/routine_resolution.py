@@ -4,12 +4,12 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
 from exdbsql.engine.query.binder.definitions import new_expression, stored_expression
-from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.qualified_operators import with_qualified_operators
-from exdbsql.engine.query.binder.query import QueryBinder
-from exdbsql.engine.query.binder.routine_aggregates import applied
-from exdbsql.engine.query.binder.routine_calls import typed_call
+from exdbsql.engine.query.binder.printing.qualified_operators import with_qualified_operators
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.routines.routine_aggregates import applied
+from exdbsql.engine.query.binder.routines.routine_calls import typed_call
 from exdbsql.engine.query.binder.row_types import routine_type
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.operators import assigned

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from exdbsql.engine.query.binder.triggers import firing
+from exdbsql.engine.query.binder.changes.triggers import firing
 from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.statement import Target, TriggeredStatement

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from exdbsql.engine.query.binder.definitions import check_view
-from exdbsql.engine.query.binder.query import QueryBinder
+from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import NameLog, Referent

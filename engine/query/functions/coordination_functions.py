@@ -1,4 +1,4 @@
-"""Advisory lock and notification functions. The session implements them (:mod:`exdbsql.session.coordination`)."""
+"""Advisory lock and notification functions. The session implements them (:mod:`exdbsql.session.locking.coordination`)."""
 
 from collections.abc import Iterator
 from itertools import product

@@ -1,6 +1,6 @@
 """The statistics views, and the functions that signal sessions or read segments.
 
-:mod:`exdbsql.session.activity` implements them.
+:mod:`exdbsql.session.system.activity` implements them.
 """
 
 from operator import attrgetter

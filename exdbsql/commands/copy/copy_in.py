@@ -18,11 +18,11 @@ from exdbsql.commands.copy.date_order import DateOrder
 from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
-from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatement
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
-from exdbsql.engine.query.binder.triggers import has_instead_of, view_as_table
+from exdbsql.engine.query.binder.changes.triggers import has_instead_of, view_as_table
 from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.parts import Part

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.lock_needs import Rerun
 from exdbsql.engine.txn.transaction import Suspension, Transaction
@@ -19,7 +19,7 @@ from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.recursion import in_new_segment
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.session.read_committed import follow_in_routine
+from exdbsql.session.transactions.read_committed import follow_in_routine
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session

@@ -4,7 +4,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.commands.settings import Values
+from exdbsql.commands.configuration.settings import Values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.routines import Routine
 from exdbsql.session.routines.call_stack import NO_TABLES, STATEMENT_FRAMES, Activation, Tables

@@ -6,10 +6,10 @@ from decimal import Overflow
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.commands.control import CreateTableAs, Modes, parse_control
 from exdbsql.commands.declared_cursors import ALL, Close, Fetch, OpenCursor, run_cursor, turned
+from exdbsql.commands.planning.statement_cache import read_refused
 from exdbsql.commands.result_rows import ResultRows
-from exdbsql.commands.statement_cache import read_refused
+from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
 from exdbsql.engine.txn.lock_needs import Rerun
@@ -38,14 +38,14 @@ from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.session.commits import Committer
-from exdbsql.session.concurrency_guard import ConcurrencyGuard, as_error
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.routines.call_stack import Activation, CallStack, too_deep
 from exdbsql.session.routines.functions import SessionFunction
 from exdbsql.session.routines.non_volatile import NonVolatilePlan
 from exdbsql.session.routines.statements import NestedPlan
 from exdbsql.session.routines.utilities import NestedUtility, columns_of
+from exdbsql.session.transactions.commits import Committer
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from exdbsql.commands.procedures import plan_do
-from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatement, StatementCache
+from exdbsql.commands.planning.procedures import plan_do
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement, StatementCache
 from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.catalog import definitions_in_force
 from exdbsql.engine.mvcc.versions import Row

@@ -6,7 +6,12 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from exdbsql.commands.cluster_statements import AlterCluster
-from exdbsql.commands.control import (
+from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.declared_cursors import Close, Declare, Fetch
+from exdbsql.commands.no_effect import NoEffect
+from exdbsql.commands.planning.statement_cache import DdlText, DefinitionsChanged
+from exdbsql.commands.prepared import Deallocate, Prepare
+from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
     Control,
@@ -23,11 +28,6 @@ from exdbsql.commands.control import (
     Show,
     Truncate,
 )
-from exdbsql.commands.copy.statement import Copy
-from exdbsql.commands.declared_cursors import Close, Declare, Fetch
-from exdbsql.commands.no_effect import NoEffect
-from exdbsql.commands.prepared import Deallocate, Prepare
-from exdbsql.commands.statement_cache import DdlText, DefinitionsChanged
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.table_locks import is_concurrent

@@ -3,7 +3,7 @@
 import pytest
 
 import exdbsql as exdb
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.session.forecast import FEW_BYTES
 from exdbsql.session.session import Session
 

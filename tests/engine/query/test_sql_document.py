@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.database import Database
-from exdbsql.engine.query.binder.calls import FORMS
+from exdbsql.engine.query.binder.functions.calls import FORMS
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.prepare import Planner

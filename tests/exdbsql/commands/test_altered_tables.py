@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql import api
-from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 QUERY = "SELECT sum(v) FROM t"
 

@@ -3,7 +3,7 @@
 import pytest
 
 import exdbsql
-from exdbsql.commands.control import (
+from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
     Control,

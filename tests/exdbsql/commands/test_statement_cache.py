@@ -2,7 +2,7 @@
 
 import pytest
 
-from exdbsql.commands.statement_cache import LIMIT
+from exdbsql.commands.planning.statement_cache import LIMIT
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.query import prepare

@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from exdbsql.engine.mvcc.index_methods import classes_of
-from exdbsql.engine.query.binder.calls import FORMS, is_built_in_function
+from exdbsql.engine.query.binder.functions.calls import FORMS, is_built_in_function
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.functions.registry import BLOCK, REGISTRY, first_oid
 from exdbsql.engine.query.functions.signatures import takes_extension_type

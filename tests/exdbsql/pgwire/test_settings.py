@@ -5,9 +5,9 @@ import os
 import psycopg
 import pytest
 
-from exdbsql.commands.settings import usable_settings
-from exdbsql.commands.stored_settings import _level_1_reads
-from exdbsql.commands.tuning_settings import TUNING
+from exdbsql.commands.configuration.settings import usable_settings
+from exdbsql.commands.configuration.stored_settings import _level_1_reads
+from exdbsql.commands.configuration.tuning_settings import TUNING
 
 SHOWN = {
     "enable_memoize = of": "off",

@@ -9,7 +9,7 @@ from contextlib import suppress
 import pytest
 
 import exdbsql
-from exdbsql.commands.statement_cache import DdlText
+from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.schema.ddl.parser import parse_ddl
 
 from .. import real_nodes

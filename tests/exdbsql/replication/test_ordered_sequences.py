@@ -10,9 +10,9 @@ import exdbsql
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.server import LockServer
-from exdbsql.session.consistency import Consistency
 from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.routines.statements import NestedPlan
+from exdbsql.session.transactions.consistency import Consistency
 from waiting import eventually
 
 from ..real_nodes import nodes

@@ -4,7 +4,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.client.remote_session import connect_remote
-from exdbsql.commands.truncate import _empty
+from exdbsql.commands.definitions.truncate import _empty
 from exdbsql.dbapi.connection import Connection
 
 from ..real_nodes import nodes
@@ -128,7 +128,7 @@ def test_truncate_does_not_reveal_a_conflicting_key(admin, app, monkeypatch):
         _empty(*arguments)
         admin.execute("UPDATE pay SET amount = 2")
 
-    monkeypatch.setattr("exdbsql.commands.truncate._empty", truncate_and_lose)
+    monkeypatch.setattr("exdbsql.commands.definitions.truncate._empty", truncate_and_lose)
     assert "4711" not in str(fails(app.execute, "TRUNCATE pay", sqlstate="40001"))
 
 

@@ -8,8 +8,8 @@ from greenlet import getcurrent, greenlet
 
 import exdbsql
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.session import read_committed
 from exdbsql.session.pipeline import Pipeline
+from exdbsql.session.transactions import read_committed
 
 KEYS = range(1, 5)
 INCREMENT = "UPDATE c SET n = n + 1 WHERE id = ? RETURNING id"

@@ -14,9 +14,9 @@ from exdbsql.common.cancellation import Cancellation
 from exdbsql.daemon.config import load_config
 from exdbsql.daemon.serve import open_configured
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.session import memory_budget, watchdog
-from exdbsql.session.process_memory import IS_MEASURABLE
-from exdbsql.session.watchdog import DeleteTooLarge, NodeOutOfMemory, StatementTooLarge, Watchdog
+from exdbsql.session.limits import memory_budget, watchdog
+from exdbsql.session.limits.process_memory import IS_MEASURABLE
+from exdbsql.session.limits.watchdog import DeleteTooLarge, NodeOutOfMemory, StatementTooLarge, Watchdog
 from waiting import eventually
 
 pytestmark = pytest.mark.skipif(not IS_MEASURABLE, reason="needs /proc")

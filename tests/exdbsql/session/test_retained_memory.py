@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 
 import exdbsql as exdb
-from exdbsql.commands import cache_budget
+from exdbsql.commands.planning import cache_budget
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.monitoring import statements
@@ -18,7 +18,7 @@ from exdbsql.pgwire.output import Output
 from exdbsql.schema.base import caches
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.server.executors import Executor
-from exdbsql.session import held_state, memory_budget
+from exdbsql.session.limits import held_state, memory_budget
 
 MB = 2**20
 LONG = "x" * 50_000

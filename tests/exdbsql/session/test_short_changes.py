@@ -75,7 +75,7 @@ def test_ordinary_changes_have_a_fast_path(con, monkeypatch, autocommit, sql, va
     con.execute(sql, values)
     con.commit()
     with monkeypatch.context() as patch:
-        patch.setattr("exdbsql.commands.statement_cache.PlannedStatement.run", None)
+        patch.setattr("exdbsql.commands.planning.statement_cache.PlannedStatement.run", None)
         assert con.execute(sql, values).rowcount == count
 
 

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from exdbsql.commands.control import parse_control
+from exdbsql.commands.syntax.control import parse_control
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.errors import (
     ConflictError,

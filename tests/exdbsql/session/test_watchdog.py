@@ -5,7 +5,7 @@ import weakref
 import pytest
 
 from exdbsql.common.cancellation import Cancellation
-from exdbsql.session.watchdog import Limits, Watchdog
+from exdbsql.session.limits.watchdog import Limits, Watchdog
 
 pytestmark = pytest.mark.threads
 

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 import psycopg
 import pytest
 
-from exdbsql.session.process_memory import IS_MEASURABLE
+from exdbsql.session.limits.process_memory import IS_MEASURABLE
 from exdbsql.testing.server import Server
 from waiting import eventually
 

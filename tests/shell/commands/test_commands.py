@@ -5,7 +5,7 @@ import re
 import pytest
 
 import exdbsql
-from exdbsql.commands.control import _READERS
+from exdbsql.commands.syntax.control import _READERS
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax.parse import _BEGINNINGS, _OTHER_VERBS
 from exdbsql.shell.app import dispatcher_for

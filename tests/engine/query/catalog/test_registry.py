@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import exdbsql
-from exdbsql.engine.query.binder.calls import FORMS
+from exdbsql.engine.query.binder.functions.calls import FORMS
 from exdbsql.engine.query.catalog.system_views import PG_CATALOG
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.registry import (

@@ -1,0 +1,122 @@
+"""Infers the arbiter constraints and indexes of ON CONFLICT.
+
+An index is inferred if it has the listed columns and expressions in any order, and the target's WHERE clause implies
+its predicate. A deferrable constraint cannot be an arbiter.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+
+from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.padding_keys import padded_definition
+from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.model.table import IndexDef, Table, UniqueKey
+from exdbsql.schema.syntax import nodes as syntax
+
+
+def arbiters(context: StatementContext, node: syntax.OnConflict, table: Table, alias: str) -> tuple[UniqueKey, ...]:
+    """The keys that a conflict target names or matches; none where there is no target.
+
+    Raises:
+        ProgrammingError: 42704, there is no such constraint; 42P10, nothing matches; 55000, the constraint is deferrable.
+    """
+    if node.constraint is not None:
+        found: tuple[UniqueKey, ...] = (_named(context, node, table),)
+    else:
+        found = _inferred(context, node, table, alias) if node.elements else ()
+    concerned = found if node.constraint is not None or node.elements else _constraints(context, table)
+    if any(key.deferrable for key in concerned):
+        message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters"
+        raise context.error(node, message, sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
+    if node.assignments and any(key.name in context.dictionary.exclusions_of(table.name) for key in found):
+        message = "ON CONFLICT DO UPDATE not supported with exclusion constraints"
+        raise context.error(node, message, sqlstate.WRONG_OBJECT_TYPE)
+    if node.elements and not found:
+        raise context.error(
+            node,
+            "there is no unique or exclusion constraint matching the ON CONFLICT specification",
+            sqlstate.INVALID_COLUMN_REFERENCE,
+        )
+    return found
+
+
+def _constraints(context: StatementContext, table: Table) -> tuple[UniqueKey, ...]:
+    """The unique keys and the EXCLUDE constraints."""
+    return (*table.unique_keys, *(index.as_key() for index in context.dictionary.exclusions_of(table.name).values()))
+
+
+def _named(context: StatementContext, node: syntax.OnConflict, table: Table) -> UniqueKey:
+    name = node.constraint
+    found = next((key for key in _constraints(context, table) if bare_name(key.name) == name), None)
+    if found is None:
+        message = f'constraint "{name}" for table "{table.name}" does not exist'
+        raise context.error(node, message, sqlstate.UNDEFINED_OBJECT)
+    return found
+
+
+def _inferred(context: StatementContext, node: syntax.OnConflict, table: Table, alias: str) -> tuple[UniqueKey, ...]:
+    source = table_source(table, alias, context.new_rel())
+    scope = Scope(context)
+    scope.add(source)
+    if alias != bare_name(table.name):  # Unlike in PostgreSQL, the table's own name stays valid.
+        scope.sources.append(table_source(table, bare_name(table.name), source.rel))
+    binder = ExpressionBinder(context, scope, QueryBinder(context), "ON CONFLICT")
+    for element in node.elements:
+        if element.operator_class is not None:
+            raise context.unsupported(element, "an operator class in ON CONFLICT")
+    bound = [_as_in_an_index(context, binder.bind, element.value) for element in node.elements]
+    where = None if node.index_where is None else _as_in_an_index(context, binder.condition, node.index_where)
+    conditions = () if where is None else tuple(conjuncts(where))
+    columns = {expr.index for expr in bound if isinstance(expr, Column)}
+    expressions = [expr for expr in bound if not isinstance(expr, Column)]
+    found = []
+    if not expressions:
+        found += [key for key in table.unique_keys if set(table.column_positions(key.columns)) == columns]
+    for index in _unique_indexes(context, table):
+        matcher = Matcher(context, source.rel)
+        bound_parts = bound_index(table, index, context.dictionary)
+        matched = _matches(matcher, table, index, bound_parts, columns, expressions, conditions)
+        matcher.pin(matched=matched)
+        if matched:
+            found.append(index.as_key())
+    return tuple(found)
+
+
+def _as_in_an_index(
+    context: StatementContext, bind: Callable[[syntax.Expression], Expr], node: syntax.Expression
+) -> Expr:
+    context.mixes_padding = False  # An index binds each expression in a context of its own.
+    return padded_definition(context, bind(node), is_key=True)
+
+
+def _unique_indexes(context: StatementContext, table: Table) -> Iterable[IndexDef]:
+    return [index for index in context.dictionary.indexes_of(table.name) if index.unique]
+
+
+def _matches(
+    matcher: Matcher,
+    table: Table,
+    index: IndexDef,
+    bound: BoundIndex,
+    columns: set[int],
+    expressions: Sequence[Expr],
+    conditions: Sequence[Expr],
+) -> bool:
+    own = {table.column_index(part.name) for part in index.columns if part.expression is None}
+    parts = [
+        (expr, context) for expr, context in zip(bound.parts, bound.contexts[:-1], strict=True) if expr is not None
+    ]
+    if own != columns or bool(parts) is not bool(expressions):
+        return False
+    if not all(any(matcher.same(mine, part, context) for part, context in parts) for mine in expressions):
+        return False
+    if not all(any(matcher.same(mine, part, context) for mine in expressions) for part, context in parts):
+        return False
+    return all(matcher.implies(conditions, wanted, bound.contexts[-1]) for wanted in bound.where)

@@ -1,0 +1,256 @@
+"""Binds INSERT, UPDATE and DELETE."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.changes.assignments import InsertedRows, Value, updated_row, values_of
+from exdbsql.engine.query.binder.changes.conflict_targets import arbiters
+from exdbsql.engine.query.binder.changes.triggers import firing, has_instead_of, view_as_table
+from exdbsql.engine.query.binder.definitions import bound_check, generated_columns
+from exdbsql.engine.query.binder.functions.set_returning import SetCalls
+from exdbsql.engine.query.binder.queries.from_clause import FromBinder
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.queries.select_list import bind_targets
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.system.system_columns import key_of, scan_of
+from exdbsql.engine.query.ir.expressions import Column, Const, Expr
+from exdbsql.engine.query.ir.plan import (
+    Derived,
+    Filter,
+    Join,
+    OneRow,
+    OutputColumn,
+    Plan,
+    Project,
+    Values,
+    output_columns,
+    walk,
+)
+from exdbsql.engine.query.ir.statements import (
+    CheckedRow,
+    Delete,
+    Insert,
+    Merge,
+    OnConflict,
+    Returning,
+    Update,
+    events_of,
+)
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.outputs import convert_outputs
+from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, alias_of, table_source
+from exdbsql.schema import sqlstate
+from exdbsql.schema.model.domains import expanded
+from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import TEXT, XID
+
+C = TypeVar("C", Insert, Update, Delete, Merge)
+
+
+class ChangeBinder:
+    """Binds one statement that changes a table. `queries` has the tables of its WITH clause in scope.
+
+    Attributes:
+        relation: the table, or a view with INSTEAD OF triggers. `table` then has its columns.
+        target: the old rows of the table.
+        scan: the plan that reads them with their keys.
+        row: the constraints of the new rows.
+    """
+
+    def __init__(self, queries: QueryBinder, node: syntax.Change, privilege: str | None) -> None:
+        self.context = context = queries.context
+        self.queries = queries
+        self.relation: Table | View
+        self.scan: Plan
+        if (view := _view_with_triggers(context, node, privilege)) is None:
+            self.relation = self.table = context.table(node.table, privilege)
+            self.target = self._source(alias_of(node.table), context.new_rel())
+            self.scan = scan_of(self.target, keyed=self.table.primary_key is None)
+        else:
+            self.relation, self.table = view, view_as_table(context.dictionary, view)
+            self._read_view(node)
+            context.require(view, str(privilege))
+        self.row = _checked_row(context, self.table)
+
+    def _read_view(self, node: syntax.Change) -> None:
+        """Set `target` and `scan`. SELECT on the view is required only if the statement reads a column."""
+        context, scope = self.context, Scope(self.context)
+        known = len(context.requirements)
+        self.scan = FromBinder(context, scope, self.queries).item(node.table)
+        self.target = self._source(alias_of(node.table), scope.relations[0].rel)
+        needed = [] if isinstance(node, syntax.Insert) else context.requirements[known:]
+        context.requirements[known:] = [one for one in needed if one.key.name != self.table.name]
+
+    def _source(self, alias: str, rel: int) -> Source:
+        """A source for rows of the target. A reference to one of its columns requires SELECT."""
+        source = table_source(self.table, alias, rel)
+        source.on_read = lambda: self.context.require(self.relation, "SELECT")
+        return source
+
+    def _key(self) -> tuple[Expr, ...]:
+        """What identifies a row of the target. For a view, that is the whole row."""
+        if self.row.is_view:
+            return tuple(map(self.target.implicit_column, range(len(self.table.columns))))
+        return key_of(self.target)
+
+    def with_triggers(self, change: C, assignments: Sequence[syntax.Assignment] = ()) -> C:
+        """The change with the triggers that it may fire."""
+        columns = [column.name for assignment in assignments for column in assignment.columns]
+        found = firing(self.context.dictionary, self.table, events_of(change), columns)
+        return change if found is None else replace(change, row=replace(change.row, firing=found))
+
+    def binder(self, scope: Scope, clause: str) -> ExpressionBinder:
+        """A binder for the expressions of one clause."""
+        return ExpressionBinder(self.context, scope, self.queries, clause)
+
+    # INSERT
+
+    def insert(self, node: syntax.Insert) -> Insert:
+        """INSERT INTO ... VALUES, SELECT, or DEFAULT VALUES."""
+        self.target.system = SystemColumns()  # ON CONFLICT finds rows without a scan.
+        rows = InsertedRows(self.binder(Scope(self.context), "INSERT"), self.table, node.columns, node.overriding)
+        query = node.source
+        source: Plan
+        if query is None:
+            source = Values((tuple(rows.defaults()),), self._columns_of([rows.defaults()]))
+        elif isinstance(query, syntax.Values) and not (
+            query.with_ or query.order or query.limit or query.offset or query.locks
+        ):
+            source = self._from_values(query, rows, has_paths=any(column.path for column in node.columns))
+        else:
+            source = self._from_query(query, rows)
+        conflict = None if node.conflict is None else self._conflict(node.conflict)
+        insert = Insert(self.row, source, conflict, self._returning(node, None))
+        return self.with_triggers(insert, node.conflict.assignments if node.conflict else ())
+
+    def _from_values(self, node: syntax.Values, inserted: InsertedRows, *, has_paths: bool) -> Plan:
+        context = self.context
+        listed = None if has_paths else literal_lists.find(context, "rows", node.rows)
+        sets = SetCalls(context, context.new_rel()) if len(node.rows) == 1 else None
+        binder = ExpressionBinder(context, Scope(context), self.queries, "VALUES", None, sets)
+        rows = [inserted.row(row, values_of(binder, row.fields, inserted.all_types)) for row in node.rows]
+        columns = self._columns_of(rows)
+        if listed is not None:
+            return literal_lists.rows(context, listed, rows, columns, inserted.positions)
+        if sets is not None and sets.calls:
+            plan, exprs = sets.expand(OneRow(), rows[0])
+            return Project(plan, tuple(exprs), columns, len(exprs))
+        return Values(tuple(map(tuple, rows)), columns)
+
+    def _from_query(self, node: syntax.Query, inserted: InsertedRows) -> Plan:
+        plan = self.queries.bind(node, None)
+        columns = output_columns(plan)
+        types = [c.type or t.unconstrained for c, t in zip(columns, inserted.types(node, len(columns)), strict=True)]
+        plan, rel = convert_outputs(self.context, plan, types), self.context.new_rel()
+        values = [Value(node, Column(c.type, c.nullable, rel, i, c.name)) for i, c in enumerate(output_columns(plan))]
+        new = inserted.row(node, values)
+        return Project(Derived(rel, plan, "source", len(columns)), tuple(new), self._columns_of([new]), len(new))
+
+    def _columns_of(self, rows: Sequence[Sequence[Expr]]) -> tuple[OutputColumn, ...]:
+        return tuple(
+            OutputColumn(c.name, c.type, any(row[i].nullable for row in rows)) for i, c in enumerate(self.table.columns)
+        )
+
+    def _conflict(self, node: syntax.OnConflict) -> OnConflict:
+        context, table = self.context, self.table
+        keys = arbiters(context, node, table, self.target.alias)
+        if keys:
+            context.require(table, "SELECT")
+        if not node.assignments:
+            if node.where is not None:  # Unlike in PostgreSQL, this condition is accepted. It has no effect.
+                self.binder(self._target_scope(), "ON CONFLICT").condition(node.where)
+            return OnConflict(keys)
+        if not keys:
+            message = "ON CONFLICT DO UPDATE requires inference specification or constraint name"
+            raise context.error(node, message, sqlstate.SYNTAX_ERROR)
+        context.require(table, "UPDATE")
+        excluded = self._source("excluded", context.new_rel())
+        excluded.nullable = [True] * len(table.columns)
+        scope = self._target_scope()
+        scope.relations.append(excluded)
+        scope.sources.append(excluded)
+        binder = self.binder(scope, "ON CONFLICT")
+        new_row = updated_row(binder, node.assignments, self.target)
+        condition = None if node.where is None else binder.condition(node.where)
+        return OnConflict(keys, self.target.rel, excluded.rel, new_row, condition)
+
+    # UPDATE and DELETE
+
+    def update(self, node: syntax.Update) -> Update:
+        """UPDATE ... SET ... [FROM ...] [WHERE ...]."""
+        scope, source = self._joined(node.from_)
+        new_row = updated_row(self.binder(scope, "UPDATE"), node.assignments, self.target)
+        source = self._filtered(node.where, scope, source)
+        returning = self._returning(node, scope)
+        update = Update(self.row, source, self.target.rel, self._key(), new_row, bool(node.from_), returning)
+        return self.with_triggers(update, node.assignments)
+
+    def delete(self, node: syntax.Delete) -> Delete:
+        """DELETE FROM ... [USING ...] [WHERE ...]."""
+        scope, source = self._joined(node.from_)
+        source = self._filtered(node.where, scope, source)
+        returning = self._returning(node, scope)
+        return self.with_triggers(Delete(self.row, source, self.target.rel, self._key(), bool(node.from_), returning))
+
+    def _target_scope(self) -> Scope:
+        scope = Scope(self.context)
+        scope.add(self.target)
+        return scope
+
+    def _joined(self, from_: Sequence[syntax.FromItem]) -> tuple[Scope, Plan]:
+        scope = self._target_scope()
+        if not from_:
+            return scope, self.scan
+        return scope, Join("inner", self.scan, FromBinder(self.context, scope, self.queries).bind(from_), ())
+
+    def _filtered(self, where: syntax.Expression | None, scope: Scope, source: Plan) -> Plan:
+        return source if where is None else Filter(source, (self.binder(scope, "WHERE").condition(where),))
+
+    def _returning(self, node: syntax.Change, joined: Scope | None) -> Returning | None:
+        """RETURNING sees the new row in place of the target, and the other relations of `joined`."""
+        if not node.returning:
+            return None
+        context, scope = self.context, Scope(self.context)
+        written = self._source(self.target.alias, self.row.row_rel)
+        is_upsert = isinstance(node, syntax.Insert) and node.conflict is not None and node.conflict.assignments
+        mark = Column(XID, False, written.rel, len(written.names), "xmax")
+        xmax = mark if is_upsert else None if isinstance(node, syntax.Delete) else Const(XID, False, 0)
+        written.system = SystemColumns(None if self.target.system is None else self.target.system.row_id, xmax)
+        scope.add(written)
+        if joined is not None:
+            scope.relations += joined.relations[1:]
+            scope.sources += joined.sources[1:]
+            scope.visible += joined.visible[len(self.table.columns) :]
+        outputs = bind_targets(self.binder(scope, "RETURNING"), node.returning)
+        if not outputs:
+            raise context.error(node.returning[0], "RETURNING must have at least one column", sqlstate.SYNTAX_ERROR)
+        exprs = [o.expr if o.expr.type else operators.resolved(context, o.node, o.expr, TEXT) for o in outputs]
+        columns = (
+            OutputColumn(o.name, expr.type, expr.nullable, o.origin) for o, expr in zip(outputs, exprs, strict=True)
+        )
+        return Returning(tuple(exprs), tuple(columns), bool(is_upsert) and mark in walk(tuple(exprs)))
+
+
+def _view_with_triggers(context: StatementContext, node: syntax.Change, event: str | None) -> View | None:
+    """The view that a statement changes, or None for a table. `event` is None for MERGE."""
+    name = context.relation_name(node.table)
+    if name in context.dictionary.tables or (view := context.view(node.table)) is None:
+        return None
+    if has_instead_of(context.dictionary, view, event):
+        return view
+    error = context.unsupported(node.table, f'changing the view "{name}"')
+    if event is not None:
+        error.hint = f"Change its tables, or give the view an INSTEAD OF {event} trigger."
+    raise error
+
+
+def _checked_row(context: StatementContext, table: Table) -> CheckedRow:
+    table, rel = expanded(table), context.new_rel()
+    checks = [(c.name, bound_check(context.dictionary, table, c.expression, rel)) for c in table.checks]
+    return CheckedRow(table, rel, tuple(checks), generated_columns(table, context.dictionary, rel))

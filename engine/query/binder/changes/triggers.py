@@ -1,0 +1,107 @@
+"""Finds the triggers that a change can fire, and binds their conditions."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
+
+from exdbsql.engine.query.binder.definitions import generated_columns, selected
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.row_types import view_row_type
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.query.ir.statements import NEW_REL, OLD_REL, BoundTriggers, Firing
+from exdbsql.engine.query.semantics.collation_keys import collate_statement
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.schema.model import table as model
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.row_types import row_type
+from exdbsql.schema.model.table import ReferentialAction, Table, TableKind, View
+from exdbsql.schema.model.triggers import Event
+from exdbsql.schema.syntax.parse import parse_statement
+
+_ONLY_CHECKS: Final = (ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT)
+
+
+def view_as_table(dictionary: Dictionary, view: View) -> Table:
+    """A table with the columns of a view."""
+    columns = tuple(model.Column(name, kind) for name, kind in view_row_type(dictionary, view).attributes or ())
+    return Table(0, view.name, TableKind.LOCAL, columns)
+
+
+def has_instead_of(dictionary: Dictionary, view: View, event: str | None) -> bool:
+    """Whether a trigger carries out an event on a view."""
+    return any(one.timing == "INSTEAD OF" and event in one.events for one in dictionary.triggers.get(view.name, ()))
+
+
+def bound_condition(dictionary: Dictionary, relation: Table | View, text: str) -> Expr:
+    """The condition of WHEN, over the relations `OLD_REL` and `NEW_REL`."""
+    table = view_as_table(dictionary, relation) if isinstance(relation, View) else relation
+    parsed = parse_statement(f"SELECT {text}")
+    context = StatementContext.of(parsed, dictionary, ())
+    scope = Scope(context)
+    for alias, rel in (("old", OLD_REL), ("new", NEW_REL)):
+        source = table_source(table, alias, rel)
+        source.nullable = [True] * len(table.columns)
+        scope.add(source)
+    context.next_rel = NEW_REL + 1
+    return collate_statement(
+        context, ExpressionBinder(context, scope, QueryBinder(context), "WHEN").condition(selected(parsed))
+    )
+
+
+def bound_triggers(dictionary: Dictionary, table: Table) -> BoundTriggers:
+    """The triggers of a table, or of `view_as_table`."""
+    triggers = tuple(
+        (one, None if one.condition is None else bound_condition(dictionary, table, one.condition))
+        for one in dictionary.triggers.get(table.name, ())
+    )
+    generated_from = tuple(
+        (table.columns[at].name, frozenset(part.name for part in walk(value) if isinstance(part, Column)))
+        for at, value in generated_columns(table, dictionary, NEW_REL)
+    )
+    view = None if table.id else dictionary.views[table.name]
+    return BoundTriggers(table, view_row_type(dictionary, view) if view else row_type(table), triggers, generated_from)
+
+
+def firing(dictionary: Dictionary, table: Table, events: Sequence[Event], columns: Collection[str]) -> Firing | None:
+    """The triggers of a change whose SET names `columns`, or None if it can fire none."""
+    if not dictionary.triggers:
+        return None
+    has_own = _has_triggers(dictionary, table, events)
+    is_any = has_own or any(column.generated for column in table.columns)
+    reached = {
+        child.name: child
+        for event in events
+        for child, done in _actions(dictionary, table, event, None if is_any else columns)
+        if _has_triggers(dictionary, child, (done,))
+    }
+    if not (has_own or reached):
+        return None
+    others = tuple(bound_triggers(dictionary, child) for child in reached.values())
+    return Firing(bound_triggers(dictionary, table), others, tuple(events), tuple(columns))
+
+
+def _has_triggers(dictionary: Dictionary, table: Table, events: Sequence[Event]) -> bool:
+    triggers = dictionary.triggers.get(table.name, ())
+    return any(event in one.events for one in triggers for event in events if one.firing != "disabled" or not table.id)
+
+
+def _actions(
+    dictionary: Dictionary, table: Table, event: Event, columns: Collection[str] | None
+) -> Iterator[tuple[Table, Event]]:
+    """The changes that referential actions may make. `columns` are those that an update may change, if known."""
+    todo: list[tuple[str, Event]] = [] if event == "INSERT" else [(table.name, event)]
+    seen: set[tuple[str, Event]] = set()
+    for parent, cause in todo:
+        for child, key in dictionary.referencing(parent):
+            action = key.on_delete if cause == "DELETE" else key.on_update
+            is_kept = cause == "UPDATE" and columns is not None and set(columns).isdisjoint(key.parent_columns)
+            effect: Event = cause if action is ReferentialAction.CASCADE else "UPDATE"
+            if action not in _ONLY_CHECKS and not is_kept and (child.name, effect) not in seen:
+                seen.add((child.name, effect))
+                todo.append((child.name, effect))
+                yield child, effect
+        columns = None

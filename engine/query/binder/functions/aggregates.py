@@ -1,0 +1,293 @@
+"""Binds the calls of aggregates: built-in, ordered-set and user-defined ones."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.query.binder.routines import routine_aggregates
+from exdbsql.engine.query.binder.routines.routine_lookup import Match
+from exdbsql.engine.query.binder.scalars import records, whole_rows
+from exdbsql.engine.query.functions.aggregates import (
+    AGGREGATE_NAMES,
+    GENERAL_AGGREGATES,
+    ORDERED_SETS,
+    find_aggregate,
+    find_general_aggregate,
+    ordered_set,
+)
+from exdbsql.engine.query.functions.conversions import convert
+from exdbsql.engine.query.functions.reals import for_output
+from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.functions.signatures import Resolved, resolve
+from exdbsql.engine.query.ir.expressions import Call, Case, Column, Expr, null, true
+from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels, walk
+from exdbsql.engine.query.library.json_values import RawJson
+from exdbsql.engine.query.library.number_values import hypothetical_rank
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.extension_operators import as_text
+from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, JSON, TEXT, array_of
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+
+
+def sort_key(binder: ExpressionBinder, node: syntax.SortKey) -> SortKey:
+    """One key of the ORDER BY of an aggregate or a window."""
+    expr = operators.sortable(binder.context, node, binder.typed(node.value))
+    return SortKey(expr, node.descending, node.descending if node.nulls_first is None else node.nulls_first)
+
+
+def bind(binder: ExpressionBinder, node: syntax.Call, match: Match | None = None) -> Expr:
+    """The value of an aggregate. `match` is set for one of the dictionary."""
+    context, scope = binder.context, binder.scope
+    if scope.parent is None and binder.grouping is None:
+        raise binder.misplaced_aggregate(node)
+    call = bound_call(binder.for_clause("an aggregate's arguments"), binder.for_clause("FILTER"), node, match)
+    if not used_rels(call.direct):
+        return _added(binder, node, call)
+    # The direct arguments differ between groups, so the aggregate only collects the values.
+    if call.name in HYPOTHETICAL_SETS and any(arg.known_type.is_text for arg in call.direct):
+        raise context.unsupported(node, f"a text argument of {call.name} that uses columns")
+    values = _added(binder, node, replace(call, name="values", type=TEXT, template="list({0})", direct=(), names=()))
+    return Call(call.type, True, call.name, call.template, (values, *call.direct), strict=False, names=call.names)
+
+
+def _added(binder: ExpressionBinder, node: syntax.Call, call: AggregateCall) -> Expr:
+    """An aggregate belongs to the innermost query whose columns it uses, or else to its own."""
+    context, scope = binder.context, binder.scope
+    used = used_rels((call.args, call.condition, call.order)) if scope.parent is not None else None
+    owner = next((one for one in scope.outwards() if used & one.rels()), None) if used else scope
+    if owner is scope:
+        return binder.add_aggregate(node, call)
+    if owner is None:
+        if any(isinstance(part, Column) and part.rel in (used or ()) for part in walk(call)):
+            raise context.error(node, "aggregate function calls cannot be nested", sqlstate.GROUPING_ERROR)
+        return binder.add_aggregate(node, call)
+    if owner.add_aggregate is None:
+        message = "aggregate functions are not allowed in FROM clause of their own query level"
+        raise context.error(node, message, sqlstate.GROUPING_ERROR)
+    return owner.add_aggregate(node, call)
+
+
+def bound_call(
+    inner: ExpressionBinder, filtering: ExpressionBinder, node: syntax.Call, match: Match | None
+) -> AggregateCall:
+    """The call of an aggregate. `inner` binds its arguments, and `filtering` binds its FILTER."""
+    context, name = inner.context, AGGREGATE_NAMES.get(node.name, node.name)
+    condition = None if node.filter is None else filtering.condition(node.filter)
+    if match is not None:
+        call = routine_aggregates.bound_call(inner, node, match)
+        order = tuple(sort_key(inner, key) for key in node.order)
+        if node.is_distinct:
+            operators.sortable(context, node, call.args[0])
+            _check_distinct(context, node, [inner.bind(arg) for arg in node.args], order)
+        return replace(call, distinct=node.is_distinct, condition=condition, order=order)
+    if node.is_variadic:
+        raise context.error(node, f"function {node.name}(VARIADIC ...) does not exist", sqlstate.UNDEFINED_FUNCTION)
+    if node.is_star and name != "count":
+        raise context.error(node, f"{name}(*) does not exist", sqlstate.UNDEFINED_FUNCTION)
+    if node.is_within_group and node.is_distinct:
+        raise context.error(node, "cannot use DISTINCT with WITHIN GROUP", sqlstate.SYNTAX_ERROR)
+    if node.is_within_group and name in HYPOTHETICAL_SETS:
+        return _hypothetical_call(context, inner, node, name, condition)
+    if node.is_within_group or (name in ORDERED_SETS and node.name not in context.aggregates):
+        return _ordered_set_call(context, inner, node, name, condition)
+    args = _arguments(inner, node, name)
+    order = tuple(sort_key(inner, key) for key in node.order)
+    if node.is_distinct:
+        _check_distinct(context, node, args, order)
+    if node.name in context.aggregates:
+        call = _user_defined_call(context, node, context.aggregates[node.name], args)
+    elif (overload := _registered_overload(context, name, args)) is not None:
+        made = operators.call_of(context, node, overload, args)
+        nulls = "keep" if not made.strict else "skip" if len(args) == 1 else "skip_any"
+        call = AggregateCall(name, made.args, made.known_type, False, None, (), made.template, nulls, (), made.names)
+    elif name in GENERAL_AGGREGATES:
+        call = _general_call(context, node, name, args)
+    else:
+        call = _plain_call(context, node, name, args)
+    return replace(call, distinct=node.is_distinct, condition=condition, order=order)
+
+
+def _registered_overload(context: StatementContext, name: str, args: list[Expr]) -> Resolved | None:
+    """The aggregate of a `Module`. An overload of a built-in aggregate applies only to its own types."""
+    types, installed = [arg.type for arg in args], None if name in AGGREGATE_NAMES else context.names.extensions
+    found = resolve(REGISTRY.aggregates_for(name, types, installed), types)
+    if found is None or name not in AGGREGATE_NAMES:
+        return found
+    pairs = zip(args, found.args, strict=True)
+    return found if all(t is None or t.name == arg.known_type.name for arg, t in pairs) else None
+
+
+def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Expr]:
+    if name == "count" and len(node.args) == 1 and not node.is_distinct:
+        source = whole_rows.source_of(inner, node.args[0])
+        if source is not None:
+            found = whole_rows.is_present(inner, node, source)
+            return [] if found is None else [Case(BOOLEAN, True, ((found, true()),), null(BOOLEAN))]
+    if name == "string_agg" and len(node.args) == 2:
+        value = inner.typed(node.args[0], TEXT)
+        return [value, inner.typed(node.args[1], BYTEA if value.type == BYTEA else TEXT)]
+    default = BOOLEAN if name in ("bool_and", "bool_or") else TEXT
+    args = [(part, records.argument(inner, part, name)) for part in node.args]
+    return [operators.resolved(inner.context, part, arg, default) if arg.type is None else arg for part, arg in args]
+
+
+def _check_distinct(context: StatementContext, node: syntax.Call, args: list[Expr], order: Sequence[SortKey]) -> None:
+    if len(args) > 1 and node.name != "string_agg":
+        raise context.unsupported(node, f"{node.name}(DISTINCT ...) of several expressions")
+    if args and (node.name in GENERAL_AGGREGATES or args[0].known_type.is_record):
+        operators.sortable(context, node, args[0])
+    if any(key.expr not in args for key in order):
+        raise context.error(
+            node,
+            "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list",
+            sqlstate.INVALID_COLUMN_REFERENCE,
+        )
+
+
+def _plain_call(context: StatementContext, node: syntax.Call, name: str, args: list[Expr]) -> AggregateCall:
+    if name == "count" and not args:
+        if not (node.is_star or node.args):
+            raise context.error(node, "count() needs one argument", sqlstate.UNDEFINED_FUNCTION, "count(*) counts rows")
+        return AggregateCall(name, (), BIGINT, False, None, ())
+    if name == "string_agg" and len(args) == 1:
+        raise operators.no_function(context, node, name, args, "give a separator")
+    if name == "string_agg":
+        args = [as_text(arg) for arg in args]
+    found = (
+        find_aggregate(name, args[0].type)
+        if name in AGGREGATE_NAMES and len(args) == 1 + (name == "string_agg")
+        else None
+    )
+    if found is None:
+        raise _missing(context, node, node.name, args)
+    if name == "string_agg":
+        args = [
+            convert(args[0], found.result),
+            operators.implicit(context, node, args[1], found.result, "the separator"),
+        ]
+    return AggregateCall(name, tuple(args), found.result, False, None, ())
+
+
+def _general_call(context: StatementContext, node: syntax.Call, name: str, args: list[Expr]) -> AggregateCall:
+    found = find_general_aggregate(name, [a.known_type for a in args])
+    if found is None:
+        raise _missing(context, node, name, args)
+    converted = [
+        operators.coerced(context, node, a, t) if t is not None else a for a, t in zip(args, found.args, strict=True)
+    ]
+    if "json" in name:
+        converted = [_raw(for_output(a)) for a in converted]
+    return AggregateCall(
+        name, tuple(converted), found.result, False, None, (), found.template, found.nulls, (), found.names
+    )
+
+
+def _raw(arg: Expr) -> Expr:
+    if arg.type != JSON:
+        return arg
+    return Call(JSON, arg.nullable, "json", "RawJson({0})", (arg,), names=(("RawJson", RawJson),))
+
+
+def _missing(context: StatementContext, node: syntax.Expression, name: str, args: list[Expr]) -> Exception:
+    hint = "no aggregate matches the name and argument types; you might need a cast"
+    return operators.no_function(context, node, name, args, hint)
+
+
+def _ordered_set_call(
+    context: StatementContext, inner: ExpressionBinder, node: syntax.Call, name: str, condition: Expr | None
+) -> AggregateCall:
+    """``percentile_cont(fraction) WITHIN GROUP (ORDER BY value)`` and its kin."""
+    if name not in ORDERED_SETS:
+        raise context.error(node, f"{name} is not an ordered-set aggregate", sqlstate.WRONG_OBJECT_TYPE)
+    if not node.is_within_group:
+        raise context.error(
+            node,
+            f"WITHIN GROUP is required for ordered-set aggregate {name}",
+            sqlstate.WRONG_OBJECT_TYPE,
+            f"{name}(...) WITHIN GROUP (ORDER BY ...)",
+        )
+    if len(node.order) != 1 or len(node.args) > 1:
+        raise context.unsupported(node, f"{name} of several expressions")
+    key = sort_key(inner, node.order[0])
+    direct: list[Expr] = [inner.bind(n) for n in node.args]
+    fraction = None
+    if direct:
+        wanted = array_of(DOUBLE) if direct[0].type is not None and direct[0].type.is_array else DOUBLE
+        direct = [operators.implicit(context, node, direct[0], wanted, f"the fraction of {name}")]
+        fraction = wanted
+    found = ordered_set(name, key.expr.known_type, fraction)
+    if found is None:
+        raise _missing(context, node, name, [*direct, key.expr])
+    value = key.expr if found.args[0] is None else operators.coerced(context, node, key.expr, found.args[0])
+    order = (SortKey(value, key.descending, key.nulls_first),)
+    return AggregateCall(
+        name, (value,), found.result, False, condition, order, found.template, "skip", tuple(direct), found.names
+    )
+
+
+HYPOTHETICAL_SETS: Final = {"rank": BIGINT, "dense_rank": BIGINT, "percent_rank": DOUBLE, "cume_dist": DOUBLE}
+"""Functions that say which place a row would have among those of a group, and their results."""
+
+
+def _hypothetical_call(
+    context: StatementContext, inner: ExpressionBinder, node: syntax.Call, name: str, condition: Expr | None
+) -> AggregateCall:
+    """``rank(values) WITHIN GROUP (ORDER BY keys)`` and its kin."""
+    if len(node.args) != len(node.order):
+        raise context.error(
+            node,
+            f"function {name} needs as many arguments as there are ORDER BY expressions",
+            sqlstate.UNDEFINED_FUNCTION,
+        )
+    args, direct = [], []
+    keys = [sort_key(inner, item) for item in node.order]
+    for part, key in zip(node.args, keys, strict=True):
+        value = inner.bind(part)
+        (value, sorted_by), _ = operators.unify(context, node, [value, key.expr], "WITHIN GROUP")
+        args.append(sorted_by)
+        direct.append(value)
+    order = tuple((key.descending, key.nulls_first) for key in keys)
+    values = "".join(f"{{{i + 1}}}, " for i in range(len(direct)))
+    template = f"hypothetical_rank({name!r}, {{0}}, ({values}), {order!r})"
+    names = (("hypothetical_rank", hypothetical_rank),)
+    return AggregateCall(
+        name,
+        tuple(args),
+        HYPOTHETICAL_SETS[name],
+        False,
+        condition,
+        (),
+        template,
+        "keep",
+        tuple(direct),
+        names,
+    )
+
+
+def _user_defined_call(context: StatementContext, node: syntax.Call, own: Any, args: list[Expr]) -> AggregateCall:
+    """A call of a `user_aggregates.UserAggregate`."""
+    if len(args) != len(own.args):
+        raise _missing(context, node, own.name, args)
+    converted = [
+        operators.implicit(context, node, a, t, f"argument of {own.name}") for a, t in zip(args, own.args, strict=True)
+    ]
+    name = f"own_{own.name}"
+    return AggregateCall(
+        own.name,
+        tuple(converted),
+        own.result,
+        False,
+        None,
+        (),
+        f"{name}({{0}})",
+        "keep",
+        (),
+        ((name, own.run),),
+    )

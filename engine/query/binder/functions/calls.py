@@ -1,0 +1,221 @@
+"""Decides what a call refers to: a window function, an aggregate, a special form or a function of the table."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.query.binder.functions import (
+    aggregates,
+    datetimes,
+    json_records,
+    named_arguments,
+    special_functions,
+    variadic,
+)
+from exdbsql.engine.query.binder.routines import routine_calls, routine_lookup
+from exdbsql.engine.query.binder.scalars import conditional, field_domains, records, texts, whole_rows
+from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS, is_aggregate_name
+from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.other_dialects import standard_call
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.manifests import install_hint, listing
+from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.type_names import names_folder_type, unreserved_folder
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+
+FORMS: Final[dict[str, Callable[[ExpressionBinder, syntax.Call], Expr]]] = {
+    **special_functions.FORMS,
+    **conditional.FORMS,
+    **datetimes.FORMS,
+    **field_domains.FORMS,
+    **json_records.FORMS,
+    **texts.FORMS,
+}
+"""The functions that no signature describes. Each is given a call that has nothing but arguments."""
+
+_VARIADIC_FORMS: Final = frozenset({"concat", "concat_ws", "num_nulls", "num_nonnulls"})
+
+
+def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """Bind a call of any kind."""
+    context, clause = binder.context, binder.clause
+    match = None
+    if context.dictionary.routines and not (node.is_sql_form or _is_typed_literal(context, node)):
+        match = routine_lookup.find(binder, node, is_built_in=_is_built_in(context, node))
+        if match is None and node.name != bare_name(node.name):
+            node = replace(node, name=bare_name(node.name))
+    if match is None and (field := records.field_by_call(binder, node, is_built_in=_is_built_in(context, node))):
+        return field
+    if match is None and _is_cast(context, node):
+        cast = binder.bind(_as_cast(node))
+        if isinstance(node.args[0], syntax.Row) or whole_rows.source_of(binder, node.args[0]) is not None:
+            raise context.error(node, f"function {node.name}(record) does not exist", sqlstate.UNDEFINED_FUNCTION)
+        return cast
+    if match is None:
+        node = named_arguments.positional(context, identified(context, node))
+    if node.over is not None:
+        if binder.windows is None:
+            raise context.error(node, f"window functions are not allowed in {clause}", sqlstate.WINDOWING_ERROR)
+        return binder.windows.add(binder, node, match)
+    if match.routine.aggregation if match else is_aggregate(context, node):
+        return aggregates.bind(binder, node, match)
+    if match is not None:
+        _refuse_clauses(context, node)
+        return routine_calls.function(binder, node, match)
+    if node.name in WINDOW_FUNCTIONS:
+        raise context.error(node, f"window function {node.name} requires an OVER clause", sqlstate.WRONG_OBJECT_TYPE)
+    require_plain(binder, node)
+    form = None if _is_user_defined(context, node) else FORMS.get(node.name)
+    if node.is_variadic and (form is None or node.name not in _VARIADIC_FORMS):
+        return variadic.call(binder, node)
+    if form is not None:
+        return form(binder, node)
+    if len(node.args) == 1 and node.schema is None and not _is_built_in(context, node):
+        with suppress(ProgrammingError):  # ``name(row)`` is ``row.name``
+            return records.field(binder, syntax.Field(node.start, node.args[0], node.name))
+    return binder.call(node, node.name, [records.argument(binder, a, node.name) for a in node.args])
+
+
+def _is_built_in(context: StatementContext, node: syntax.Call) -> bool:
+    """Whether a call may mean something other than a routine of the dictionary."""
+    if node.schema not in (None, *SYSTEM_SCHEMAS):
+        return _is_cast(context, node) or _is_in_extension(context, node)
+    name = bare_name(node.name)
+    is_registered = name in context.functions or name in context.aggregates
+    return is_registered or is_built_in_function(name) or _is_cast(context, node) or _is_in_extension(context, node)
+
+
+def _is_typed_literal(context: StatementContext, node: syntax.Call) -> bool:
+    return len(node.args) == 1 and isinstance(node.args[0], syntax.String) and _is_cast(context, node)
+
+
+def is_built_in_function(name: str) -> bool:
+    """Whether every database has a function or an aggregate of this name."""
+    is_core = any(name in names for names in (REGISTRY.functions, FORMS, AGGREGATE_NAMES, WINDOW_FUNCTIONS))
+    return is_core or any(one.version is None for one in listing("functions", name))
+
+
+def _is_in_extension(context: StatementContext, node: syntax.Call) -> bool:
+    """Whether the name of a call reaches the functions of an installed extension."""
+    folders = listing("functions", name := bare_name(node.name)) + listing("refused", name)
+    return any(one.version is not None and context.names.reaches(one, node.schema) for one in folders)
+
+
+def _invisible(context: StatementContext, node: syntax.Call) -> ProgrammingError:
+    hint = next((install_hint(one) for one in listing("functions", node.name) if one.version), None)
+    name = ".".join(filter(None, (node.schema, node.name)))
+    return context.error(node, f"function {name} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)
+
+
+def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
+    """``(value).name``, which may be the call of a routine."""
+    if node.name is None or not binder.context.dictionary.routines:
+        return records.field(binder, node)
+    return or_function(binder, lambda: records.field(binder, node), node.name, node.operand)
+
+
+def or_function(binder: ExpressionBinder, bind_field: Callable[[], Expr], name: str, row: syntax.Expression) -> Expr:
+    """The field of a row, or else the call of the routine of that name with the row."""
+    try:
+        return bind_field()
+    except ProgrammingError as error:
+        is_missing = error.sqlstate in (sqlstate.UNDEFINED_COLUMN, sqlstate.WRONG_OBJECT_TYPE)
+        if is_missing and routine_lookup.visible_routines(binder.context.names, None, name):
+            with suppress(ProgrammingError):
+                return bind(binder, syntax.Call(row.start, name, [row]))
+        raise
+
+
+def identified(context: StatementContext, node: syntax.Call) -> syntax.Call:
+    """The call under its function's own name. Only the system schemas have built-in functions."""
+    if _is_in_extension(context, node):
+        return node
+    if listing("functions", node.name) and not _is_built_in(context, node) and node.schema is None:
+        raise _invisible(context, node)
+    if node.schema is not None and node.schema not in SYSTEM_SCHEMAS:
+        if node.schema not in (*context.names.schemas, TEMPORARY_SCHEMA):
+            raise context.error(node, f'schema "{node.schema}" does not exist', sqlstate.INVALID_SCHEMA_NAME)
+        raise _invisible(context, node)
+    return node if node.name in context.functions or node.name in context.aggregates else standard_call(node)
+
+
+def is_aggregate(context: StatementContext, node: syntax.Call) -> bool:
+    """Whether an `identified` call names an aggregate. ``rank`` and its kin do so with WITHIN GROUP."""
+    name = node.name
+    is_shadowed = name in FORMS or (name in context.functions and name not in AGGREGATE_NAMES)
+    is_registered = not is_shadowed and is_aggregate_name(name, context.names.extensions)
+    return is_registered or name in context.aggregates or (node.is_within_group and name in WINDOW_FUNCTIONS)
+
+
+def require_plain(binder: ExpressionBinder, node: syntax.Call) -> None:
+    """Reject the clauses that only an aggregate takes."""
+    if _has_clauses(node):
+        require_function(binder, node)
+        _refuse_clauses(binder.context, node)
+
+
+def _has_clauses(node: syntax.Call) -> bool:
+    return bool(node.is_star or node.is_distinct or node.order or node.filter is not None)
+
+
+def _refuse_clauses(context: StatementContext, node: syntax.Call) -> None:
+    if not _has_clauses(node):
+        return
+    if node.is_star:
+        clause = f"{node.name}(*)"
+    elif node.is_distinct:
+        clause = "DISTINCT"
+    else:
+        clause = "WITHIN GROUP" if node.is_within_group else "ORDER BY" if node.order else "FILTER"
+    message = f"{clause} specified, but {node.name} is not an aggregate function"
+    raise context.error(node, message, sqlstate.WRONG_OBJECT_TYPE)
+
+
+def require_function(binder: ExpressionBinder, node: syntax.Call) -> None:
+    """Raise 42883 unless a scalar function has the call's name."""
+    if node.name not in FORMS and node.name not in REGISTRY.functions:
+        binder.overloads(node, node.name)
+
+
+def _is_cast(context: StatementContext, node: syntax.Call) -> bool:
+    """Whether a call has one plain argument and the name of a type, as ``float8(x)``, and no function has that name."""
+    name = node.name
+    if name in REGISTRY.functions or name in FORMS or name in context.functions or len(node.args) != 1:
+        return False
+    if node.is_distinct or node.is_variadic or node.order or node.filter or node.over or is_aggregate(context, node):
+        return False
+    parts = list(filter(None, (node.schema, name)))
+    if (folder := unreserved_folder(name)) is not None:
+        if names_folder_type(parts, context.names.types):
+            return name not in folder.functions
+    elif name in TYPES.by_short_name:
+        is_function = bool(listing("functions", name))
+        return node.schema in (None, "pg_catalog") and not (is_function or TYPES.by_short_name[name].is_pseudo)
+    return context.names.type(parts) in context.dictionary.types
+
+
+def _as_cast(node: syntax.Call) -> syntax.Cast:
+    parts = tuple(filter(None, (node.schema, node.name)))
+    is_built_in = not unreserved_folder(node.name) and node.name in TYPES.by_short_name and node.name != "char"
+    text = node.name if is_built_in else ".".join(map(_quoted, parts))
+    return syntax.Cast(node.start, node.args[0], syntax.TypeName(node.start, text, parts, (), False))
+
+
+def _quoted(name: str) -> str:
+    return '"char"' if name == "char" else quote_name(name)
+
+
+def _is_user_defined(context: StatementContext, node: syntax.Call) -> bool:
+    own = () if node.is_sql_form else context.functions.get(node.name, ())
+    return any(function.variadic or len(function.args) == len(node.args) for function in own)

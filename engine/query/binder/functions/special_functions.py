@@ -1,0 +1,113 @@
+"""Binds functions that no signature describes: those that use rows, types or the query's groups."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.query.binder.functions import variadic
+from exdbsql.engine.query.binder.system import catalog_functions as catalog
+from exdbsql.engine.query.functions.registry import folder_of
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr
+from exdbsql.engine.query.ir.volatility import differs_per_call
+from exdbsql.engine.query.semantics import operators
+from exdbsql.schema import sqlstate
+from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.catalog_types import CatalogType
+from exdbsql.schema.types.nested_types import is_user_defined
+from exdbsql.schema.types.sql_types import (
+    INTEGER,
+    TEXT,
+    SqlType,
+    array_of,
+)
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.enum_value import EnumValue
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+
+
+def grouping(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """``GROUPING(...)``."""
+    if binder.grouping is None:
+        raise binder.context.error(
+            node, f"grouping operations are not allowed in {binder.clause}", sqlstate.GROUPING_ERROR
+        )
+    return binder.grouping.grouping_mask(node, binder)
+
+
+def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """The name of a type, as text."""
+    if len(node.args) != 1:
+        raise binder.context.error(node, "function pg_typeof takes one argument", sqlstate.UNDEFINED_FUNCTION)
+    arg = binder.bind(node.args[0])
+    if arg.type is not None and is_user_defined(own := arg.type.element or arg.type):
+        name = binder.context.catalog_names.shown(relation_of(own.name)) + ("" if own is arg.type else "[]")
+    elif arg.type is not None and (folder := folder_of(arg.type)) is not None:
+        name = binder.context.names.qualifier(folder, own.name) + arg.type.name
+    else:
+        name = "unknown" if arg.type is None else arg.type.alias if isinstance(arg.type, CatalogType) else arg.type.name
+    result = Const(TEXT, False, name)
+    if differs_per_call(arg):
+        return Call(TEXT, False, "pg_typeof", "({0}, {1})[1]", (arg, result), strict=False)
+    return result
+
+
+def count_nulls(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """``num_nulls(...)`` and ``num_nonnulls(...)``."""
+    if node.is_variadic:
+        return variadic.count_of_nulls(binder, node)
+    args = [binder.typed(a) for a in node.args]
+    test = "is None" if node.name == "num_nulls" else "is not None"
+    parts = " + ".join(f"({{{i}}} {test})" for i in range(len(args))) or "0"
+    if len(args) == 1:
+        parts = f"int{parts}"
+    return Call(INTEGER, False, node.name, f"({parts})", tuple(args), strict=False)
+
+
+def enum_function(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """``enum_first``, ``enum_last``, ``enum_range``: the argument's type is what counts."""
+    name = node.name
+    args = [binder.bind(a) for a in node.args]
+    kind = next((a.type for a in args if a.type is not None), None)
+    if kind is None or kind.labels is None or len(args) != (1 if name != "enum_range" or len(args) < 2 else 2):
+        raise operators.no_function(binder.context, node, name, args)
+    values = [EnumValue(label, i) for i, label in enumerate(kind.labels)]
+    if name == "enum_range":
+        if len(args) == 1:
+            return Const(array_of(kind), False, Array.of_elements(tuple(values)))
+        return _enum_range(binder, node, kind, args, values)
+    return Const(kind, False, values[0] if name == "enum_first" else values[-1])
+
+
+def _enum_range(
+    binder: ExpressionBinder, node: syntax.Expression, kind: SqlType, args: list[Expr], values: list[EnumValue]
+) -> Expr:
+    low, high = (operators.implicit(binder.context, node, a, kind, "argument of enum_range") for a in args)
+
+    def between(first: EnumValue | None, last: EnumValue | None) -> Array:
+        chosen = [v for v in values if (first is None or v >= first) and (last is None or v <= last)]
+        return Array.of_elements(tuple(chosen))
+
+    names = (("enum_between", between),)
+    return Call(array_of(kind), False, "enum_range", "enum_between({0}, {1})", (low, high), strict=False, names=names)
+
+
+def only_in_from(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """Functions that give rows, outside FROM."""
+    raise binder.context.unsupported(node, f"{node.name} outside of FROM")
+
+
+FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
+    **catalog.FORMS,
+    "grouping": grouping,
+    "pg_typeof": pg_typeof,
+    "num_nulls": count_nulls,
+    "num_nonnulls": count_nulls,
+    "enum_first": enum_function,
+    "enum_last": enum_function,
+    "enum_range": enum_function,
+    **dict.fromkeys(("jsonb_to_recordset", "jsonb_to_record", "json_to_recordset", "json_to_record"), only_in_from),
+}

@@ -1,0 +1,178 @@
+"""Binds functions in FROM."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.query.binder.functions.set_returning import Columns, SetCalls
+from exdbsql.engine.query.binder.routines.routine_calls import output_name
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.ir.expressions import Call, Column, Expr
+from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
+from exdbsql.engine.query.library import json_records, jsonb_reading
+from exdbsql.engine.query.library.record_values import record_fields
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.column_names import column_name
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, TEXT, SqlType, record_of
+from exdbsql.schema.values.record import Shape
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.queries.from_clause import FromBinder
+
+_RECORDS = ("jsonb_to_recordset", "jsonb_to_record", "json_to_recordset", "json_to_record")
+
+
+@dataclass(frozen=True, slots=True)
+class _Function:
+    """A function in FROM: its call, and its columns. A scalar function returns values instead of rows."""
+
+    name: str
+    call: Expr
+    columns: tuple[OutputColumn, ...]
+    is_scalar: bool = False
+
+
+@dataclass(slots=True)
+class _OutermostCall(SetCalls):
+    """Receives the call of a set-returning function in FROM, which is `node`, and the columns of its rows."""
+
+    node: syntax.Node | None = None
+    columns: tuple[OutputColumn, ...] = ()
+
+    def add(self, node: syntax.Node, call: Call, columns: Columns) -> Expr:
+        if self.node is None or node.start != self.node.start:
+            message = "set-returning functions must appear at top level of FROM"
+            raise self.context.error(node, message, sqlstate.FEATURE_NOT_SUPPORTED)
+        self.calls.append(call)
+        self.columns = tuple(OutputColumn(name, t, True) for name, t in columns)
+        return Column(call.type, True, self.rel, 0, call.name)
+
+
+class FunctionsInFrom:
+    """Binds the functions of one item of FROM."""
+
+    def __init__(self, owner: FromBinder) -> None:
+        self.owner = owner
+        self.context = owner.context
+
+    def bind(self, node: syntax.FunctionTable) -> Plan:
+        """The plan of ``f(...) [WITH ORDINALITY] [AS alias (columns)]`` or ``ROWS FROM (...)``, added to the scope."""
+        alias = node.alias
+        typed = alias.columns if alias is not None and any(column.type for column in alias.columns) else ()
+        calls = [(call, part.columns) for part in node.functions for call in _single_unnests(part.call)]
+        if typed and (len(calls) > 1 or calls[0][1] or (node.with_ordinality and node.is_rows_from)):
+            message = "this ROWS FROM cannot have a column definition list after its alias"
+            raise self.context.error(alias, message, sqlstate.SYNTAX_ERROR, "give each function its own list")
+        functions = [self._function(call, own or typed) for call, own in calls]
+        first, name = functions[0], (alias and alias.name) or functions[0].name
+        columns = [column for function in functions for column in function.columns]
+        is_scalar = len(functions) == 1 and first.is_scalar
+        if is_scalar and alias is not None and alias_names_column(alias, first.name, columns[0].name):
+            columns[0] = replace(columns[0], name=name)
+        if node.with_ordinality:
+            columns.append(OutputColumn("ordinality", BIGINT, False))
+        rel = self.context.new_rel()
+        source = self.owner.add(replace(node, alias=None) if typed else node, name, rel, columns)
+        source.is_scalar = is_scalar and not (node.with_ordinality and alias is not None and alias.columns)
+        if (kind := first.call.type) is not None and kind.is_composite and len(columns) == len(kind.attributes or ()):
+            source.row_type = kind
+        widths = tuple(len(f.columns) for f in functions)
+        return FunctionScan(rel, tuple(f.call for f in functions), widths, name, node.with_ordinality)
+
+    def _function(self, node: syntax.Expression, definitions: Sequence[syntax.ColumnDefinition]) -> _Function:
+        binder = ExpressionBinder(self.context, self.owner.scope, self.owner.queries, "functions in FROM")
+        if isinstance(node, syntax.Call) and _is_plain(node) and node.name in _RECORDS:
+            is_overloaded = bool(self.context.names.routines((node.name,)))
+            if definitions or not is_overloaded:
+                return self._records(binder, node, definitions)
+        sets = _OutermostCall(self.context, self.context.new_rel(), node=node)
+        binder.sets = sets
+        if definitions:
+            self.context.defined_rows[node] = record_of(self._defined(binder, node, definitions))
+        expr = binder.bind(node)
+        name, routine = column_name(node, expr), self.context.called.get(node)
+        if sets.calls:
+            function = _Function(name, sets.calls[0], sets.columns, len(sets.columns) == 1)
+        else:
+            expr = operators.resolved(self.context, node, expr, TEXT) if expr.type is None else expr
+            call = Call(expr.type, False, name, "[({0},)]", (expr,), strict=False)
+            function = _Function(name, call, (OutputColumn(name, expr.type, expr.nullable),), is_scalar=True)
+        if routine is not None:
+            function = replace(function, columns=(replace(function.columns[0], name=output_name(routine) or name),))
+            if definitions and (len(routine.outputs) > 1 or expr.known_type.is_composite):
+                which = "with OUT parameters" if routine.result == "record" else "returning a named composite type"
+                message = f"a column definition list is redundant for a function {which}"
+                raise self.context.error(definitions[0], message, sqlstate.SYNTAX_ERROR)
+        if function.is_scalar and expr.known_type.is_record:
+            return self._expanded(binder, node, function, definitions)
+        if definitions:
+            message = "a column definition list is only allowed for functions returning record"
+            raise self.context.error(definitions[0], message, sqlstate.SYNTAX_ERROR)
+        return function
+
+    def _expanded(
+        self,
+        binder: ExpressionBinder,
+        node: syntax.Node,
+        function: _Function,
+        definitions: Sequence[syntax.ColumnDefinition],
+    ) -> _Function:
+        """A function of records has their fields as its columns."""
+        kind = function.call.known_type
+        is_known = kind.attributes is not None and not definitions
+        shape = Shape((kind.attributes or ()) if is_known else self._defined(binder, node, definitions))
+        names = ("record_fields", record_fields), ("shape", shape)
+        call = Call(
+            kind, function.call.nullable, function.name, "record_fields(shape, {0})", (function.call,), names=names
+        )
+        return _Function(function.name, call, tuple(OutputColumn(name, t, True) for name, t in shape.attributes))
+
+    def _defined(
+        self, binder: ExpressionBinder, node: syntax.Node, definitions: Sequence[syntax.ColumnDefinition]
+    ) -> tuple[tuple[str, SqlType], ...]:
+        columns = tuple((d.name, binder.type_of(d.type)) for d in definitions if d.type is not None)
+        if not definitions or len(columns) < len(definitions):
+            message = 'a column definition list is required for functions returning "record"'
+            raise self.context.error(node, message, sqlstate.SYNTAX_ERROR, "AS x (name type, ...)")
+        return columns
+
+    def _records(
+        self, binder: ExpressionBinder, node: syntax.Call, definitions: Sequence[syntax.ColumnDefinition]
+    ) -> _Function:
+        shape = Shape(self._defined(binder, node, definitions))
+        if len(node.args) != 1:
+            message = f"function {node.name} takes one document, not {len(node.args)}"
+            raise self.context.error(node, message, sqlstate.UNDEFINED_FUNCTION)
+        name, names, types = node.name, shape.names, shape.types
+        is_json = name.startswith("json_")
+        arg = operators.cast(self.context, node, binder.bind(node.args[0]), JSON if is_json else JSONB)
+        function = getattr(json_records if is_json else jsonb_reading, name)
+        called = function.__name__
+        made = (("record_names", names), ("record_types", types), (called, function))
+        call = Call(JSONB, arg.nullable, name, f"{called}({{0}}, record_names, record_types)", (arg,), names=made)
+        return _Function(name, call, tuple(OutputColumn(n, t, True) for n, t in zip(names, types, strict=True)))
+
+
+def _is_plain(node: syntax.Call) -> bool:
+    """Whether a call of a built-in function has nothing but a list of arguments."""
+    return node.schema in (None, "pg_catalog") and not (
+        node.is_star or node.is_distinct or node.is_variadic or node.order or node.filter or node.over
+    )
+
+
+def _single_unnests(node: syntax.Expression) -> list[syntax.Expression]:
+    """``unnest(a, b)`` as ``unnest(a), unnest(b)``, side by side."""
+    if isinstance(node, syntax.Call) and node.name == "unnest" and len(node.args) > 1 and _is_plain(node):
+        return [replace(node, args=[arg]) for arg in node.args]
+    return [node]
+
+
+@overridable
+def alias_names_column(alias: syntax.Alias, function: str, column: str) -> bool:
+    """Whether the alias names the only column. A result may have a name of its own, such as ``value``."""
+    return column == function or bool(alias.columns)

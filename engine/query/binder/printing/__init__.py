@@ -1,0 +1,4 @@
+"""Prints stored expressions as PostgreSQL does.
+
+This package may import what `binder` may import.
+"""

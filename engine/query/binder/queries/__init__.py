@@ -1,0 +1,4 @@
+"""Binds queries and their clauses.
+
+This package may import what `binder` may import.
+"""

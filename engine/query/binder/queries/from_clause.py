@@ -1,0 +1,170 @@
+"""Binds FROM: tables, views, subqueries, common table expressions and functions. `joins` binds the joins between them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.query.binder.functions.table_functions import FunctionsInFrom
+from exdbsql.engine.query.binder.queries.joins import JoinBinder
+from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause, Locking, locked_tables, result_columns
+from exdbsql.engine.query.binder.routines.variables import transition_table
+from exdbsql.engine.query.binder.row_types import type_of_view
+from exdbsql.engine.query.binder.system.system_columns import needs_row_ids, scan_of
+from exdbsql.engine.query.binder.system.system_relations import system_relation
+from exdbsql.engine.query.catalog.oids import CATALOGS, class_oid
+from exdbsql.engine.query.functions.session_functions import FUNCTION_VIEWS
+from exdbsql.engine.query.ir.plan import (
+    Derived,
+    Join,
+    OneRow,
+    Origin,
+    OutputColumn,
+    Plan,
+    output_columns,
+    used_rels,
+)
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.outputs import settle
+from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of, renamed, schemas_of, table_source
+from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.model.table import View
+from exdbsql.schema.syntax import nodes as syntax
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.queries.query import QueryBinder
+
+
+class FromBinder:
+    """Builds the join tree of one FROM clause, and fills its scope. `locking` has the query's locking clauses.
+
+    Attributes:
+        around: the scope that a join condition sees besides its own tables.
+    """
+
+    def __init__(
+        self, context: StatementContext, scope: Scope, queries: QueryBinder, locking: Locking | None = None
+    ) -> None:
+        self.context = context
+        self.scope = scope
+        self.queries = queries
+        self.around = scope.copy() if scope.sources else scope.parent  # The target of a change is in the scope.
+        self._locking = locking
+
+    def bind(self, items: Sequence[syntax.FromItem]) -> Plan:
+        """The plan for a FROM clause; one empty row where there is none."""
+        plan: Plan | None = None
+        for item in items:
+            before = len(self.scope.sources)
+            right = self.item(item)
+            self.scope.check_names(0, before, item)
+            plan = right if plan is None else Join("inner", plan, right, ())
+        return OneRow() if plan is None else plan
+
+    @recursive
+    def item(self, node: syntax.FromItem) -> Plan:
+        """One item of FROM, added to the scope."""
+        if isinstance(node, syntax.TableRef):
+            return self._table(node)
+        if isinstance(node, syntax.Join):
+            return JoinBinder(self).bind(node)
+        if isinstance(node, syntax.DerivedTable):
+            return self._derived(node)
+        assert isinstance(node, syntax.FunctionTable)
+        return FunctionsInFrom(self).bind(node)
+
+    def add(self, node: syntax.FromItem, alias: str, rel: int, columns: Sequence[OutputColumn]) -> Source:
+        """Add a relation to the scope, with the column names that its alias gives."""
+        names = renamed(self.context, [c.name for c in columns], node.alias)
+        source = Source(alias, rel, names, tuple(c.type for c in columns), [c.nullable for c in columns])
+        source.origins = [c.origin for c in columns]
+        self.scope.add(source)
+        return source
+
+    def _table(self, node: syntax.TableRef) -> Plan:
+        alias, rel = alias_of(node), self.context.new_rel()
+        cte = self.queries.ctes.get(node.parts[0]) if len(node.parts) == 1 else None
+        if cte is not None:
+            self.add(node, alias, rel, cte.readable_columns(self.context, node))
+            self.context.has_queries_in_from = True
+            return cte.scan(rel, alias)
+        if (transition := transition_table(self, node, alias, rel)) is not None:
+            return transition
+        system = self.function_view(node, alias, rel) or system_relation(self, node, alias, rel)
+        if system is not None:
+            return system
+        view = self.context.view(node)
+        plan = self._stored_table(alias, rel, node) if view is None else self._view(view, alias, rel, node)
+        if self.context.name_log is not None:
+            self.context.name_log.relations[node] = self.context.relation_name(node), self.scope.relations[-1]
+        return plan
+
+    def _stored_table(self, alias: str, rel: int, node: syntax.TableRef) -> Plan:
+        table = self.context.table(node)
+        source = table_source(table, alias, rel)
+        source.names = renamed(self.context, source.names, node.alias)
+        self.scope.add(source)
+        return scan_of(source, keyed=needs_row_ids(self.context, table))
+
+    @overridable
+    def function_view(self, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
+        """A system view whose rows a function computes."""
+        schema, name = node.parts[-2] if len(node.parts) > 1 else None, node.parts[-1]
+        if name not in FUNCTION_VIEWS:
+            return None
+        if schema == "public" and name.startswith("pg_stat_statements"):  # where PostgreSQL installs the extension
+            schema = None
+        is_hidden = schema is None and self.context.names.is_relation(self.context.relation_name(node))
+        if is_hidden or schema not in (None, "pg_catalog"):
+            return None
+        inner, plan = self.queries.bind_text(f"SELECT * FROM {FUNCTION_VIEWS[name]}()", rel)
+        self.context.next_rel = inner.next_rel
+        source = self.add(node, alias, rel, output_columns(plan))
+        source.schemas, source.origins = ("pg_catalog",), _own_columns(CATALOGS.get(name, 0), source)
+        return Derived(rel, plan, alias, len(source.names))
+
+    def _view(self, view: View, alias: str, rel: int, node: syntax.TableRef) -> Plan:
+        """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""
+        query = view.query
+        if (view.name, "security_barrier") in self.context.dictionary.access.view_options:
+            query = f"SELECT * FROM ({query}) AS barrier OFFSET 0"  # No condition moves below an OFFSET.
+        inherited = self._inherited(alias, is_view=True)
+        inner, plan = self.queries.bind_text(query, rel, inherited)
+        self.context.take_over(inner, view)
+        locked_tables(self.context).extend(locked_tables(inner))
+        if inherited is not None:
+            self.context.require(view, "UPDATE")
+        columns = list(self._result_columns(rel, plan, inherited))
+        for i, (name, column) in enumerate(zip(view.columns, columns, strict=False)):
+            columns[i] = OutputColumn(name, column.type, column.nullable)
+        source = self.add(node, alias, rel, columns)
+        source.row_type = type_of_view(view, columns)
+        source.schemas, source.origins = schemas_of(view), _own_columns(class_oid(view.name), source)
+        return Derived(rel, plan, alias, len(output_columns(plan)))
+
+    def _derived(self, node: syntax.DerivedTable) -> Plan:
+        name = node.alias and node.alias.name
+        inherited = self._inherited(name or "", is_view=False)
+        visible = self.scope if node.lateral else self.scope.parent
+        plan = settle(self.context, self.queries.bind(node.query, visible, inherited))
+        rel = self.context.new_rel()
+        alias = name or f"subquery_{rel}"
+        lateral = node.lateral and bool(used_rels(plan) & self.scope.rels())
+        self.add(node, alias, rel, self._result_columns(rel, plan, inherited))
+        return Derived(rel, plan, alias, len(output_columns(plan)), lateral)
+
+    def _inherited(self, alias: str, *, is_view: bool) -> InheritedClause | None:
+        return None if self._locking is None else self._locking.for_query(alias, is_view=is_view)
+
+    def _result_columns(self, rel: int, plan: Plan, inherited: InheritedClause | None) -> Sequence[OutputColumn]:
+        """The columns of a view or subquery that names can refer to. The locking clauses get the others."""
+        self.context.has_queries_in_from = True
+        if self._locking is not None and inherited is not None:
+            self._locking.add_query(rel, plan, inherited)
+        return result_columns(plan, inherited)
+
+
+def _own_columns(oid: int, source: Source) -> list[Origin]:
+    """The origins of a view's columns. PostgreSQL names the view, and not the tables under it."""
+    return [(oid, number) for number in range(1, len(source.names) + 1)] if oid else []

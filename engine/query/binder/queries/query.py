@@ -1,0 +1,130 @@
+"""Binds queries: WITH, VALUES and set operations here, and SELECT through `select`.
+
+The resulting plan is correct without optimization.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.queries import locking_clauses
+from exdbsql.engine.query.binder.queries.limits import Limits
+from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause
+from exdbsql.engine.query.binder.queries.order_by import OrderBinder
+from exdbsql.engine.query.binder.queries.select import SelectBinder
+from exdbsql.engine.query.binder.queries.select_list import expanded
+from exdbsql.engine.query.binder.queries.with_clause import CommonTable, CommonTables
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.ir.expressions import Const
+from exdbsql.engine.query.ir.plan import OutputColumn, Plan, SetOperation, Sort, Values, output_columns
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.alternatives import unify_alternatives
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
+from exdbsql.engine.query.semantics.scope import Scope
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.overrides import bind_stored
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import Placeholders, parse_query
+from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.values.session_zone import in_utc
+
+
+class QueryBinder:
+    """Binds queries. `ctes` holds the common table expressions in scope, by name."""
+
+    def __init__(self, context: StatementContext, ctes: Mapping[str, CommonTable] | None = None) -> None:
+        self.context = context
+        self.ctes = dict(ctes or {})
+
+    def nested(self) -> QueryBinder:
+        """A binder whose further common table expressions this one does not see."""
+        return QueryBinder(self.context, self.ctes)
+
+    @recursive
+    def bind(self, node: syntax.Query, parent: Scope | None, inherited: InheritedClause | None = None) -> Plan:
+        """The plan of a query whose expressions may use the columns of `parent`.
+
+        `inherited` is the locking clause of the query that has this one in its FROM clause.
+        """
+        if node.with_ is None:
+            return self.body(node, parent, inherited)
+        tables = CommonTables(self.context)
+        return tables.around(tables.define(node.with_, self, parent).body(node, parent, inherited))
+
+    def body(self, node: syntax.Query, parent: Scope | None, inherited: InheritedClause | None = None) -> Plan:
+        """Like `bind`, for a query whose WITH clause is already in `ctes`."""
+        if isinstance(node, syntax.Select):
+            return SelectBinder(self, node, parent, inherited).bind()
+        locking_clauses.check_not_locked(node, inherited)
+        if isinstance(node, syntax.Values) and node.order:  # Its sort keys may be any expressions.
+            return self.body(_selected(node), parent)
+        if isinstance(node, syntax.SetOperation):
+            plan = self._set_operation(node, parent)
+        else:
+            assert isinstance(node, syntax.Values)
+            plan = self._values(node, parent)
+        order = OrderBinder(self.context).over_columns(node.order, output_columns(plan))
+        return Limits.of(self, node, parent).applied(Sort(plan, tuple(order)) if order else plan, order)
+
+    def bind_text(
+        self, query: str, rel: int, inherited: InheritedClause | None = None
+    ) -> tuple[StatementContext, Plan]:
+        """The plan of a view's query, whose literals are constants, with relation numbers above `rel`."""
+        return in_utc(lambda: bind_stored(self._bind_text, query, rel, inherited))
+
+    def _bind_text(self, query: str, rel: int, inherited: InheritedClause | None) -> tuple[StatementContext, Plan]:
+        tree = parse_query(query)
+        inner = StatementContext(query, self.context.dictionary, Placeholders(), (), tree)
+        inner.next_rel, inner.next_cte = max(rel, self.context.next_rel), self.context.next_cte
+        inner.only_checks = self.context.only_checks
+        inner.session_names = self.context.session_names or self.context.names
+        return inner, settle(inner, QueryBinder(inner).bind(tree, None, inherited))
+
+    def _set_operation(self, node: syntax.SetOperation, parent: Scope | None) -> Plan:
+        left, right = self.bind(node.left, parent), self.bind(node.right, parent)
+        columns_left, columns_right = output_columns(left), output_columns(right)
+        if len(columns_left) != len(columns_right):
+            raise self.context.error(
+                node.right, f"each {node.op} query must have the same number of columns", sqlstate.SYNTAX_ERROR
+            )
+        columns = []
+        for a, b in zip(columns_left, columns_right, strict=True):
+            stand_ins = [Const(c.type, c.nullable, None) for c in (a, b)]
+            _, target = unify_alternatives(self.context, node, stand_ins, node.op)
+            columns.append(OutputColumn(a.name, target, a.nullable or b.nullable))
+        types = [c.type for c in columns]
+        left, right = convert_outputs(self.context, left, types), convert_outputs(self.context, right, types)
+        return SetOperation(node.op, node.is_all, left, right, tuple(columns))
+
+    def _values(self, node: syntax.Values, parent: Scope | None) -> Plan:
+        listed = literal_lists.find(self.context, "rows", node.rows)
+        binder = ExpressionBinder(self.context, Scope(self.context, parent), self, "VALUES")
+        rows = [[expr for field in row.fields for expr in expanded(binder, field)] for row in node.rows]
+        width = len(rows[0])
+        if any(len(row) != width for row in rows):
+            raise self.context.error(node, "VALUES lists must all be the same length", sqlstate.SYNTAX_ERROR)
+        columns = []
+        for i in range(width):
+            unified, target = unify_alternatives(self.context, node, [row[i] for row in rows], "VALUES")
+            for row, expr in zip(rows, unified, strict=True):
+                row[i] = expr
+            columns.append(OutputColumn(f"column{i + 1}", target, any(row[i].nullable for row in rows)))
+        if listed is None or not (
+            all(c.type for c in columns) or literal_lists.may_be_text(self.context, listed, node)
+        ):
+            return Values(tuple(tuple(row) for row in rows), tuple(columns))
+        rows = [[operators.resolved(self.context, node, e, TEXT) if e.type is None else e for e in r] for r in rows]
+        columns = [replace(c, type=c.type or TEXT) for c in columns]
+        return literal_lists.rows(self.context, listed, rows, tuple(columns), range(width))
+
+
+def _selected(node: syntax.Values) -> syntax.Select:
+    """``VALUES ... ORDER BY ...`` as ``SELECT * FROM (VALUES ...) ORDER BY ...``."""
+    at = node.start
+    rows = syntax.DerivedTable(at, syntax.Alias(at, "*VALUES*", (), at), syntax.Values(at, rows=node.rows), False)
+    star = syntax.Target(at, syntax.Star(at, (), at), None, at, at)
+    return syntax.Select(at, None, node.order, node.limit, node.offset, node.with_ties, targets=[star], from_=[rows])

@@ -1,0 +1,111 @@
+"""Replaces the call of an SQL function by its body, if that is one expression (PostgreSQL's ``inline_function``)."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from copy import copy
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.query.ir.expressions import Call, Clock, Compare, Const, Expr, Not
+from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.query.ir.volatility import called_routines, differs_per_call, needs_session
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
+from exdbsql.engine.query.semantics.scope import Scope
+from exdbsql.engine.query.semantics.single_evaluation import may_be_repeated
+from exdbsql.engine.query.semantics.variables import VariableUses
+from exdbsql.engine.txn.routine_host import RoutineCall
+from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.model.named_routines import own_path
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.syntax.tree import walk as syntax_nodes
+from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.pseudo_types import VOID
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+
+_MAX_DEPTH: Final = 4
+
+
+def inlined(binder: ExpressionBinder, call: RoutineCall, args: Sequence[Expr]) -> Expr | None:
+    """The body over the arguments, or None if the call must stay. The call reports any error of the body."""
+    routine, result, outer = call.routine, call.result_type, binder.context
+    if routine.language != "sql" or routine.is_security_definer or routine.settings:
+        return None
+    if result.is_record or result == VOID or isinstance(result, Domain):
+        return None
+    if routine in outer.inlining or len(outer.inlining) >= _MAX_DEPTH:
+        return None
+    names = outer.session_names or outer.names
+    if names.path.is_stored:
+        # An index must match the same call in a query. The code of other definitions outlives CREATE OR REPLACE.
+        if routine.volatility != "immutable" or not (outer.inlining or binder.clause.startswith("an index")):
+            return None
+        names = Names(outer.dictionary, own_path(routine))
+    context = copy(outer)
+    try:
+        found = _only_expression(routine)
+        if found is None:
+            return None
+        context.text, node = found
+        context.fragment = node
+        context.names, context.inlining = names, (*outer.inlining, routine)
+        if routine.body_form != "string":
+            context.use_stored_names()
+        context.slot_of_offset, context.name_log, context.called, context.requirements = {}, None, {}, []
+        context.variables = VariableUses(SqlArguments(call), values=args)
+        body = type(binder)(context, Scope(context), binder.queries, "an inlined function").bind(node)
+        body = operators.assigned(context, node, body, result, "")
+    except DatabaseError:
+        return None
+    if not (_keeps_volatility(routine, body) and _uses_each_safely(routine, body, args)):
+        return None
+    outer.requirements += context.requirements
+    return body
+
+
+def _only_expression(routine: Routine) -> tuple[str, syntax.Expression] | None:
+    statements = body_statements(routine)
+    if len(statements) != 1:
+        return None
+    tree = parse_statement(statements[0].text, in_routine=True).tree
+    if not isinstance(tree, syntax.Select) or len(tree.targets) != 1:
+        return None
+    value = tree.targets[0].value
+    inside = list(syntax_nodes(value))
+    has_clauses = tree.is_distinct or len(list(syntax_nodes(tree))) > len(inside) + 2
+    if has_clauses or isinstance(value, syntax.Star) or any(isinstance(node, syntax.Query) for node in inside):
+        return None
+    return statements[0].text, value
+
+
+def _keeps_volatility(routine: Routine, body: Expr) -> bool:
+    """Whether the body is at most as volatile as declared. Its arguments count too, which only costs an inlining."""
+    if routine.volatility == "immutable":
+        is_stable = any(map(_reads_transaction, walk(body)))
+        return not is_stable and all(one.volatility == "immutable" for one in called_routines(body))
+    return routine.volatility == "volatile" or not differs_per_call(body)
+
+
+def _reads_transaction(part: object) -> bool:
+    is_built_in = (
+        isinstance(part, Call) and part.routine is None and ("txn" in part.template or part.volatility != "immutable")
+    )
+    return is_built_in or isinstance(part, Clock) or needs_session(part)
+
+
+def _uses_each_safely(routine: Routine, body: Expr, args: Sequence[Expr]) -> bool:
+    parts = list(walk(body))
+    counts = [sum(part is arg for part in parts) for arg in args]
+    if not all(count == 1 or may_be_repeated(arg) for arg, count in zip(args, counts, strict=True)):
+        return False
+    if not routine.is_strict:
+        return True
+    given = {id(part) for part in walk(tuple(args))}
+    own = [part for part in parts if id(part) not in given]
+    is_strict = all(isinstance(part, (Const, Compare, Not)) or (isinstance(part, Call) and part.strict) for part in own)
+    return not any(arg.nullable for arg in args) or (is_strict and all(counts))

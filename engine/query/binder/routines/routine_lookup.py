@@ -1,0 +1,146 @@
+"""Finds the routine of the dictionary that a call means, among its overloads and the built-in functions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import cache
+from typing import TYPE_CHECKING, NamedTuple
+
+from exdbsql.engine.query.binder.functions.named_arguments import by_name
+from exdbsql.engine.query.binder.row_types import routine_type
+from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Fold
+from exdbsql.engine.query.semantics import overloads
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.overloads import ANY, Candidate
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.model.routines import Argument, Routine
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import SqlType, array_of
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+
+
+class Match(NamedTuple):
+    """A routine, how it takes the arguments of a call, and these arguments."""
+
+    routine: Routine
+    candidate: Candidate
+    args: list[Expr]
+
+
+def visible_routines(names: Names, schema: str | None, name: str) -> list[tuple[int, Routine]]:
+    """The routines of a name, each with the position of its schema in the search path."""
+    stored = names.candidates((name,) if schema is None else (schema, name))
+    return [(rank, routine) for rank, one in enumerate(stored) for routine in names.dictionary.routines.get(one, ())]
+
+
+def parameters_of(routine: Routine, *, with_outputs: bool) -> Sequence[Argument]:
+    """The parameters for which a call has arguments."""
+    return routine.arguments if with_outputs and routine.kind == "procedure" else routine.inputs
+
+
+def values_of(node: syntax.Call) -> list[syntax.Expression]:
+    """The arguments without their names."""
+    return [arg.value if isinstance(arg, syntax.NamedArgument) else arg for arg in node.args]
+
+
+def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_call: bool = False) -> Match | None:
+    """The routine that a call means. The result is None if the name has none, or if a built-in function fits better.
+
+    Args:
+        binder: binds the arguments.
+        node: the call.
+        is_built_in: whether the name has another meaning, which reports the error if no routine fits.
+        is_call: whether the statement is CALL.
+    """
+    context = binder.context
+    routines = visible_routines(context.names, node.schema, node.name)
+    if not routines and not is_call:
+        return None
+    by_name(context, node)
+    names = [arg.name if isinstance(arg, syntax.NamedArgument) else None for arg in node.args]
+    args = [binder.bind(value) for value in values_of(node)]
+    candidates = list(_built_in_candidates(context, node)) if is_built_in and not any(names) else []
+    for rank, routine in routines:
+        parameters = parameters_of(routine, with_outputs=is_call)
+        if (arranged := overloads.arrangement(parameters, names, expands=not node.is_variadic)) is not None:
+            declared = [routine_type(context.dictionary, parameter.type) for parameter in parameters]
+            candidates.append(overloads.candidate(routine, rank, declared, *arranged))
+    found = overloads.best(candidates, [_domain_of(binder, arg) or arg.type for arg in args])
+    if len(found) == 1 and found[0].routine is not None:
+        return Match(found[0].routine, found[0], args)
+    if is_built_in and (not found or any(one.routine is None for one in found)):
+        return None
+    raise _no_match(context, node, args, "procedure" if is_call else "function", is_ambiguous=bool(found))
+
+
+def _domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
+    """The domain of a cast or a column. Other expressions only know its base type."""
+    match arg.steps[-1] if isinstance(arg, Fold) else arg:
+        case Call(name="domain", args=(_, Const(value=name), *_)):
+            return binder.context.dictionary.types.get(name)
+        case Column(rel=rel, index=index):
+            for source in (source for scope in binder.scope.outwards() for source in scope.relations):
+                if source.rel == rel and source.table is not None and index < len(source.table.columns):
+                    return source.table.columns[index].domain
+    return None
+
+
+def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterator[Candidate]:
+    searched, count = context.names.searched, len(node.args)
+    rank = searched.index("pg_catalog") if "pg_catalog" in searched else -1
+    for folder, types, is_variadic in _built_in_signatures(bare_name(node.name)):
+        if folder is not None and not context.names.reaches(folder, node.schema):
+            continue
+        own = rank if folder is None or folder.version is None else _extension_rank(context.names, folder, node.schema)
+        if is_variadic and count >= len(types):
+            yield Candidate(None, own, (*types, *types[-1:] * (count - len(types))), (), True)
+        elif count == len(types):
+            yield Candidate(None, own, types)
+    for function in context.functions.get(node.name, ()):
+        if len(function.args) == count:
+            yield Candidate(None, -1, tuple(kind for kind in function.args if isinstance(kind, SqlType)))
+
+
+def _extension_rank(names: Names, folder: Manifest, qualifier: str | None) -> float:
+    """An extension's function comes after the routines of its own schema, and after one that a stored text names."""
+    schema = names.extensions[folder.name]
+    if qualifier is not None or names.path.is_stored:
+        return len(names.searched) + 1
+    return names.searched.index(schema) + 0.5 if schema in names.searched else -1
+
+
+@cache
+def _built_in_signatures(name: str) -> list[tuple[Manifest | None, tuple[SqlType, ...], bool]]:
+    def named(text: str) -> SqlType:
+        if text.endswith("[]"):
+            return array_of(named(text[:-2]))
+        return ANY if text == '"any"' else SqlType(text)
+
+    return [(folder, tuple(map(named, one.args)), one.variadic) for folder, _, one in REGISTRY.named(name)]
+
+
+def signature(node: syntax.Call, args: Sequence[Expr]) -> str:
+    """A call as messages show it."""
+    shown = ["unknown" if arg.type is None else str(arg.type.unconstrained) for arg in args]
+    for at, arg in enumerate(node.args):
+        if isinstance(arg, syntax.NamedArgument):
+            shown[at] = f"{arg.name} => {shown[at]}"
+    return f"{node.schema + '.' if node.schema else ''}{bare_name(node.name)}({', '.join(shown)})"
+
+
+def _no_match(
+    context: StatementContext, node: syntax.Call, args: Sequence[Expr], kind: str, *, is_ambiguous: bool
+) -> DatabaseError:
+    advice = "You might need to add explicit type casts."
+    if is_ambiguous:
+        hint = f"Could not choose a best candidate {kind}. {advice}"
+        return context.error(node, f"{kind} {signature(node, args)} is not unique", "42725", hint)
+    hint = f"No {kind} matches the given name and argument types. {advice}"
+    return context.error(node, f"{kind} {signature(node, args)} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)

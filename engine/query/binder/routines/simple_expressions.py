@@ -1,0 +1,61 @@
+"""Binds an expression of a routine that needs no statement, so that its code can be part of the routine's function."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.functions.user_functions import UserFunctions
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import OneRow, Plan, Project, walk
+from exdbsql.engine.query.ir.volatility import require_isolated
+from exdbsql.engine.query.parser.nesting import deeply
+from exdbsql.engine.query.semantics.collation_keys import collate_statement
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.outputs import settle
+from exdbsql.engine.query.semantics.variables import VariableUses
+from exdbsql.engine.txn.routine_host import Variable, Variables
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.syntax.tree import walk as syntax_nodes
+from exdbsql.schema.types.sql_types import SqlType
+
+
+class SimpleExpression(NamedTuple):
+    """A typed expression, in which ``Param(slot=i)`` is ``uses[i]``. `context` has the privileges that it needs."""
+
+    expr: Expr
+    uses: tuple[Variable, ...]
+    context: StatementContext
+
+
+def bind_expression(
+    sql: str, variables: Variables, names: Names, functions: UserFunctions | None = None, target: SqlType | None = None
+) -> SimpleExpression | None:
+    """Bind ``SELECT expression``. The result is None if it has other clauses, a subquery, an aggregate or a set.
+
+    An untyped literal gets the type `target`, or else text. Nothing else is converted.
+    """
+
+    def bind() -> SimpleExpression | None:
+        parsed = parse_statement(sql, in_routine=True)
+        tree = parsed.tree
+        if not isinstance(tree, syntax.Select) or tree.from_:
+            return None
+        if sum(isinstance(node, (syntax.Query, syntax.Change)) for node in syntax_nodes(tree)) > 1:
+            return None
+        uses = VariableUses(variables, results=() if target is None else (target,))
+        context = StatementContext.in_routine(parsed, names, uses)
+        if functions is not None:
+            context.functions, context.aggregates = functions.functions, functions.aggregates
+        plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None), uses.results))
+        if not (isinstance(plan, Project) and isinstance(plan.child, OneRow) and len(plan.exprs) == 1):
+            return None
+        if any(isinstance(part, Plan) for part in walk(plan.exprs)):
+            return None
+        if context.is_isolated:
+            require_isolated(plan)
+        return SimpleExpression(plan.exprs[0], tuple(uses.uses), context)
+
+    return deeply(bind)

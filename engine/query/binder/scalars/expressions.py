@@ -1,0 +1,493 @@
+"""Binds the expressions of the syntax tree to typed expressions.
+
+`_METHODS` has one function for each node class. The typing rules are in `semantics.operators`, and the functions are in
+`functions.registry`. The query binder binds subqueries, with the current scope as their parent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.functions import calls, datetimes
+from exdbsql.engine.query.binder.routines import variables
+from exdbsql.engine.query.binder.scalars import (
+    casts,
+    conditional,
+    distances,
+    field_domains,
+    operator_calls,
+    quantifiers,
+    records,
+    rows,
+    structures,
+    texts,
+    whole_rows,
+)
+from exdbsql.engine.query.binder.system import catalog_functions as catalog
+from exdbsql.engine.query.binder.system import role_functions, system_columns
+from exdbsql.engine.query.binder.system.path_functions import under_search_path
+from exdbsql.engine.query.binder.system.system_relations import table_oid
+from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
+from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
+from exdbsql.engine.query.functions.registry import REGISTRY, Types
+from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve, takes
+from exdbsql.engine.query.ir.expressions import (
+    Call,
+    Const,
+    Exists,
+    Expr,
+    InList,
+    InSubquery,
+    IsDistinct,
+    IsNull,
+    IsTruth,
+    Logical,
+    Not,
+    ScalarSubquery,
+    null,
+)
+from exdbsql.engine.query.ir.plan import AggregateCall, Plan, output_columns, used_rels
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics import single_evaluation as once
+from exdbsql.engine.query.semantics.context import COMPARE, StatementContext
+from exdbsql.engine.query.semantics.in_literals import stranger
+from exdbsql.engine.query.semantics.outputs import comparable_with_query
+from exdbsql.engine.query.semantics.scope import Scope
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.manifests import listing
+from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.sql_types import (
+    BOOLEAN,
+    BPCHAR,
+    REAL,
+    TEXT,
+    SqlType,
+)
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.functions.set_returning import Columns, SetCalls
+    from exdbsql.engine.query.binder.functions.windows import WindowCalls
+    from exdbsql.engine.query.binder.queries.grouping import Grouping
+
+
+class SubqueryBinder(Protocol):
+    """The interface for binding a subquery in an expression."""
+
+    def bind(self, node: syntax.Query, parent: Scope | None) -> Plan:
+        """The plan of a query that sees `parent`."""
+
+
+class ExpressionBinder:
+    """Binds the expressions of one clause. `grouping` is set if aggregates are allowed."""
+
+    def __init__(
+        self,
+        context: StatementContext,
+        scope: Scope,
+        queries: SubqueryBinder,
+        clause: str,
+        grouping: Grouping | None = None,
+        sets: SetCalls | None = None,
+        windows: WindowCalls | None = None,
+    ) -> None:
+        self.context = context
+        self.scope = scope
+        self.queries = queries
+        self.clause = clause
+        self.grouping = grouping
+        self.sets = sets
+        self.windows = windows
+        self._methods = binding_methods() if context.node_types is None else _RECORDING
+
+    @recursive
+    def bind(self, node: syntax.Expression) -> Expr:
+        """The typed expression for a node."""
+        return self._methods[type(node)](self, node)
+
+    def condition(self, node: syntax.Expression) -> Expr:
+        """A boolean expression."""
+        return operators.boolean(self.context, node, self.bind(node), self.clause)
+
+    def typed(self, node: syntax.Expression, default: SqlType = TEXT) -> Expr:
+        """An expression that has the type `default` if it has none of its own."""
+        expr = self.bind(node)
+        return operators.resolved(self.context, node, expr, default) if expr.type is None else expr
+
+    def for_clause(self, clause: str) -> ExpressionBinder:
+        """A binder of the same scope that allows no aggregates, windows or sets."""
+        return ExpressionBinder(self.context, self.scope, self.queries, clause)
+
+    def query(self, node: syntax.Query) -> Plan:
+        """The plan of a subquery of this clause."""
+        scope, outer = self.scope, self.scope.add_aggregate
+        scope.add_aggregate = self.add_aggregate
+        try:
+            return self.queries.bind(node, scope)
+        finally:
+            scope.add_aggregate = outer
+
+    # leaves
+
+    def column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
+        if self.context.variables is not None:
+            value = variables.column_or_variable(self.scope, node, lambda: self._column(node))
+            return catalog.identifier_variable(self.context, node, value)
+        return self._column(node)
+
+    def _column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
+        source = whole_rows.source_of(self, node)
+        if source is not None:
+            return records.whole_row(self, node, source)
+        if isinstance(node, syntax.Star):
+            return self.misplaced(node)
+        if node.parts[-1] in system_columns.NAMES:
+            return system_columns.resolve(self.scope, node)
+        if node.parts[-1] == "tableoid":
+            return table_oid(self.scope, node)
+        if len(node.parts) > 1 and self.context.dictionary.routines:
+            row = syntax.Star(node.start, node.parts[:-1], node.end)
+            return calls.or_function(self, lambda: self.scope.resolve(node), node.parts[-1], row)
+        return self.scope.resolve(node)
+
+    def literal(self, node: syntax.String | syntax.Number) -> Expr:
+        return self.context.literal(node)
+
+    def parameter(self, node: syntax.Parameter) -> Expr:
+        if self.context.variables is not None:
+            return catalog.identifier_variable(self.context, node, variables.numbered(self.context, node))
+        return self.context.parameter(node.number)
+
+    def boolean(self, node: syntax.Boolean) -> Expr:
+        return Const(BOOLEAN, False, node.value)
+
+    def null(self, node: syntax.Null) -> Expr:
+        return null()
+
+    def value_keyword(self, node: syntax.ValueKeyword) -> Expr:
+        if node.name in ("current_catalog", "current_schema"):
+            return self.call(node, "current_database" if node.name == "current_catalog" else node.name, [])
+        if node.name in datetimes.CLOCKS:
+            return datetimes.clock(self, node)
+        if node.name in ("user", "current_user", "current_role", "session_user"):
+            return role_functions.user(self, node)
+        raise self.context.unsupported(node, node.name.upper())
+
+    def misplaced(self, node: syntax.Expression) -> Expr:
+        raise self.context.error(
+            node, f"{_MISPLACED[type(node)]} is not allowed in this context", sqlstate.SYNTAX_ERROR
+        )
+
+    def bit_string(self, node: syntax.BitString) -> Expr:
+        return operators.resolved(self.context, node, Const(None, False, node.text), SqlType("bit"))
+
+    # predicates
+
+    def logical(self, node: syntax.Logical) -> Expr:
+        args = [operators.boolean(self.context, part, self.bind(part), node.op.upper()) for part in node.args]
+        return Logical(BOOLEAN, any(a.nullable for a in args), node.op, tuple(args))
+
+    def negated(self, node: syntax.Not) -> Expr:
+        arg = operators.boolean(self.context, node.operand, self.bind(node.operand), "NOT")
+        return Not(BOOLEAN, arg.nullable, arg)
+
+    def is_null(self, node: syntax.IsNull) -> Expr:
+        if rows.has_fields(self, node.operand):
+            return rows.is_null(self, node)
+        arg = self.typed(node.operand)
+        is_record = arg.known_type.is_record
+        return records.is_null(arg, node.negated) if is_record else IsNull(BOOLEAN, False, arg, node.negated)
+
+    def is_truth(self, node: syntax.IsTruth) -> Expr:
+        if node.value is None:  # Releases read UNKNOWN as NULL, and so accept an operand of any type.
+            return IsNull(BOOLEAN, False, self.typed(node.operand, BOOLEAN), node.negated)
+        arg = operators.boolean(self.context, node.operand, self.bind(node.operand), "IS")
+        return IsTruth(BOOLEAN, False, arg, node.value, node.negated)
+
+    def is_distinct(self, node: syntax.IsDistinct) -> Expr:
+        if rows.is_row(node.left) or rows.is_row(node.right):
+            return rows.distinct_from(self, node)
+        left, right = self.bind(node.left), self.bind(node.right)
+        if node.is_symbol and (found := distances.distance(self.context, node, left, right)):
+            return found
+        left, right = operators.comparable(self.context, node, "=", left, right)
+        return IsDistinct(BOOLEAN, False, left, right, node.negated)
+
+    def between(self, node: syntax.Between) -> Expr:
+        arg, low, high = self.bind(node.operand), self.bind(node.low), self.bind(node.high)
+        if arg.type is None:
+            _, target = operators.unify(self.context, node, [low, high], "BETWEEN")
+            arg = operators.resolved(self.context, node, arg, target or TEXT, COMPARE)
+        if once.must_be_repeated(arg, low, high):
+            inside = self._between(node, arg, low, high)
+        elif node.symmetric:
+            inside = once.all_evaluated_once([arg, low, high], lambda operands: self._between(node, *operands))
+        else:
+            inside = once.evaluated_once(arg, lambda operand: self._between(node, operand, low, high))
+        return Not(BOOLEAN, inside.nullable, inside) if node.negated else inside
+
+    def _between(self, node: syntax.Between, arg: Expr, low: Expr, high: Expr) -> Expr:
+        bounds = [(low, high), (high, low)] if node.symmetric else [(low, high)]
+        parts: list[Expr] = []
+        for lowest, highest in bounds:
+            above = operators.comparison(self.context, node, ">=", arg, lowest)
+            below = operators.comparison(self.context, node, "<=", arg, highest)
+            parts.append(Logical(BOOLEAN, above.nullable or below.nullable, "and", (above, below)))
+        return parts[0] if len(parts) == 1 else Logical(BOOLEAN, any(p.nullable for p in parts), "or", tuple(parts))
+
+    def in_(self, node: syntax.InList | syntax.InQuery) -> Expr:
+        match node:
+            case syntax.InList():
+                found = self.in_list(node)
+            case _:
+                found = self.in_query(node, node.operand, node.query)
+        return Not(BOOLEAN, found.nullable, found) if node.negated else found
+
+    def in_list(self, node: syntax.InList) -> Expr:
+        if not node.items:
+            for part in node.operand.fields if isinstance(node.operand, syntax.Row) else [node.operand]:
+                self.bind(part)
+            return Const(BOOLEAN, False, False)  # PostgreSQL has no empty list; SQLite's meaning is taken
+        if rows.is_row(node.operand) and all(
+            rows.has_fields(self, i) or isinstance(i, syntax.Subquery) for i in node.items
+        ):
+            return rows.in_list(self, node)
+        listed = literal_lists.find(self.context, "items", node.items)
+        arg = self.bind(node.operand)
+        bound_items = [self.bind(item) for item in node.items]
+        if arg.type is None:
+            _, target = operators.unify(self.context, node, [arg, *bound_items], "IN")
+            arg = operators.resolved(self.context, node, arg, target or TEXT, COMPARE)
+        items = self.of_common_type(node, arg, bound_items)
+        pairs = [
+            operators.comparable(self.context, place, "=", arg, item)
+            for place, item in zip(node.items, items, strict=True)
+        ]
+        compared, values = pairs[0][0], [value for _, value in pairs]
+        if any(other is not compared and other != compared for other, _ in pairs):
+            return self._in_by_comparisons(node, arg, items)
+        if listed is None and once.must_be_repeated(arg):
+            return self._in_with_volatile(compared, values)
+        found = InList(BOOLEAN, arg.nullable or any(v.nullable for v in values), compared, tuple(values))
+        return found if listed is None else literal_lists.in_items(self.context, listed, found)
+
+    @overridable
+    def of_common_type(self, node: syntax.InList, arg: Expr, items: list[Expr]) -> list[Expr]:
+        """The items of an IN list. Two or more items without columns take the type that they share with `arg`."""
+        fixed = {i for i, item in enumerate(items) if not used_rels(item)}
+        if len(fixed) < 2:
+            return items
+        try:
+            target = common_type([arg.type, *(items[i].type for i in fixed)]) or TEXT
+        except TypeError:
+            return items
+        if target.is_text and arg.known_type.is_text:
+            target = arg.known_type.unconstrained
+
+        def converted(place: syntax.Expression, item: Expr) -> Expr:
+            if item.type is None:
+                return operators.resolved(self.context, place, item, target, COMPARE)
+            if target.is_numeric and target != REAL and (not target.is_float or arg.known_type.is_float):
+                return item  # the comparison gives the same result
+            return retyped(item, target) if target == BPCHAR else convert(item, target)
+
+        return [converted(node.items[i], item) if i in fixed else item for i, item in enumerate(items)]
+
+    def _in_by_comparisons(self, node: syntax.InList, arg: Expr, items: list[Expr]) -> Expr:
+        def any_of(operand: Expr) -> Expr:
+            pairs = zip(node.items, items, strict=True)
+            parts = [operators.comparison(self.context, place, "==", operand, item) for place, item in pairs]
+            return Logical(BOOLEAN, any(p.nullable for p in parts), "or", tuple(parts))
+
+        is_repeated = once.must_be_repeated(arg) and used_rels(tuple(items))
+        return any_of(arg) if is_repeated else once.evaluated_once(arg, any_of)
+
+    def _in_with_volatile(self, arg: Expr, items: list[Expr]) -> Expr:
+        """Two or more items without columns of this query share a value of `arg`. Each other item gets its own."""
+        own = self.scope.rels()
+        fixed = tuple(item for item in items if used_rels(item).isdisjoint(own))
+        groups = [fixed] if len(fixed) > 1 else []
+        groups += [(item,) for item in items if len(fixed) < 2 or not used_rels(item).isdisjoint(own)]
+        tests = tuple(InList(BOOLEAN, any(e.nullable for e in (arg, *group)), arg, group) for group in groups)
+        return tests[0] if len(tests) == 1 else Logical(BOOLEAN, any(e.nullable for e in tests), "or", tests)
+
+    def in_query(self, node: syntax.Expression, operand: syntax.Expression, query: syntax.Query) -> Expr:
+        plan = self.query(query)
+        columns = output_columns(plan)
+        values = (
+            rows.values(self, operand, None)
+            if isinstance(operand, syntax.Row) and any(map(_is_star, operand.fields))
+            else None
+        )
+        nodes = operand.fields if isinstance(operand, syntax.Row) else [operand]
+        if len(values or nodes) != len(columns):
+            many = "many" if len(columns) > len(values or nodes) else "few"
+            raise self.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
+        skip: set[int] = set()
+        if values is None:
+            strangers = [stranger(self.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]
+            values = [found or self.bind(part) for found, part in zip(strangers, nodes, strict=True)]
+            skip = {i for i, found in enumerate(strangers) if found is not None}
+        args, plan = comparable_with_query(self.context, node, "=", values, plan, skip)
+        if used_rels(plan) and once.must_be_repeated(*args):
+            return quantifiers.row_by_row(
+                self,
+                syntax.Quantified(start=node.start, op="=", left=operand, right=query, is_all=False),
+                list(args),
+                plan,
+            )
+        nullable = any(a.nullable for a in args) or any(c.nullable for c in columns)
+        return InSubquery(BOOLEAN, nullable, args, plan)
+
+    def one_column(self, plan: Plan, node: syntax.Node) -> Expr:
+        """A placeholder expression with the type of a subquery's only column."""
+        columns = output_columns(plan)
+        if len(columns) != 1:
+            raise self.context.error(node, "subquery must return only one column", sqlstate.SYNTAX_ERROR)
+        return Const(columns[0].type or TEXT, True, None)
+
+    def subquery(self, node: syntax.Subquery) -> Expr:
+        plan = self.query(node.query)
+        return ScalarSubquery(self.one_column(plan, node).type, True, plan)
+
+    def exists(self, node: syntax.Exists) -> Expr:
+        query = node.query
+        if isinstance(query, syntax.Select) and not query.targets:
+            query = replace(query, targets=[syntax.Target(query.start, syntax.Null(query.start), None, 0, 0)])
+        return Exists(BOOLEAN, False, self.query(query))
+
+    # types and functions
+
+    def type_of(self, node: syntax.TypeName) -> SqlType:
+        """Resolve a type name. A domain resolves to its base type."""
+        return base_and_domain(casts.declared_type(self.context, node))[0]
+
+    def overloads(self, node: syntax.Expression, name: str, types: Types = ()) -> Sequence[Function]:
+        """The overloads of a function, including user-defined ones, for arguments of these types."""
+        registered = REGISTRY.functions_for(name, types, self.context.names.extensions)
+        found = [*self.context.functions.get(name, ()), *registered]
+        if not found and any(
+            one.version is None or one.name in self.context.names.extensions for one in listing("refused", name)
+        ):
+            raise self.context.unsupported(node, f"the function {name}")
+        if not found:
+            hint = did_you_mean(
+                name, {*REGISTRY.functions, *calls.FORMS, *AGGREGATE_NAMES, *self.context.functions, "exists"}
+            )
+            raise self.context.error(node, f"function {name} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)
+        return found
+
+    def call(self, node: syntax.Expression, name: str, args: list[Expr]) -> Expr:
+        """A call of a scalar function from the table."""
+        types = [a.type for a in args]
+        overloads = self.overloads(node, name, types)
+        found = resolve(overloads, types) or resolve(REGISTRY.all_functions(name, self.context.names.extensions), types)
+        if found is None:
+            raise operators.no_function(self.context, node, name, args, takes(name, overloads))
+        made = under_search_path(self.context, operators.call_of(self.context, node, found, args))
+        if found.function.rows is None:
+            absent = any(isinstance(a, Const) and a.value is None for a in made.args)
+            if found.function.types_too:  # It may build a row.
+                return field_domains.checked(self.context.dictionary, made)
+            return null(made.type) if made.strict and absent else made
+        return self.set_call(node, made, found)
+
+    def set_call(self, node: syntax.Expression, made: Call, found: Resolved) -> Expr:
+        """The value of a built-in set-returning function."""
+        return self.set_value(node, made, found.columns)
+
+    def set_value(self, node: syntax.Expression, made: Call, columns: Columns) -> Expr:
+        """The value of a call that returns a list of rows."""
+        if self.sets is None:
+            raise self.context.error(
+                node,
+                f"set-returning functions are not allowed in {self.clause}",
+                sqlstate.FEATURE_NOT_SUPPORTED,
+                "move it into FROM",
+            )
+        return self.sets.add(node, made, columns)
+
+    def add_aggregate(self, node: syntax.Call, call: AggregateCall) -> Expr:
+        """The value of an aggregate over the rows of this clause's query."""
+        if self.grouping is None:
+            raise self.misplaced_aggregate(node)
+        return self.grouping.add(node, call)
+
+    def misplaced_aggregate(self, node: syntax.Call) -> DatabaseError:
+        return self.context.error(
+            node, f"aggregate functions are not allowed in {self.clause}", sqlstate.GROUPING_ERROR
+        )
+
+
+def _is_star(node: syntax.Expression) -> bool:
+    return isinstance(node, syntax.Star) or (isinstance(node, syntax.Field) and node.name is None)
+
+
+_MISPLACED: Final[dict[type[syntax.Expression], str]] = {
+    syntax.Default: "DEFAULT",
+    syntax.Star: '"*"',
+    syntax.GroupingSet: "a grouping set",
+    syntax.NamedArgument: "a named argument",
+}
+_B: Final = ExpressionBinder
+Methods = dict[type[syntax.Expression], Callable[[ExpressionBinder, Any], Expr]]
+_METHODS: Final[Methods] = {
+    **dict.fromkeys(_MISPLACED, _B.misplaced),
+    syntax.BitString: _B.bit_string,
+    syntax.Star: _B.column,
+    syntax.Row: records.constructor,
+    syntax.ColumnRef: _B.column,
+    syntax.String: _B.literal,
+    syntax.Number: _B.literal,
+    syntax.Parameter: _B.parameter,
+    syntax.Boolean: _B.boolean,
+    syntax.Null: _B.null,
+    syntax.ValueKeyword: _B.value_keyword,
+    syntax.Operator: operator_calls.infix,
+    syntax.Prefix: operator_calls.prefix,
+    syntax.Quantified: quantifiers.bind,
+    syntax.Logical: _B.logical,
+    syntax.Not: _B.negated,
+    syntax.IsNull: _B.is_null,
+    syntax.IsTruth: _B.is_truth,
+    syntax.IsDistinct: _B.is_distinct,
+    syntax.TwoGroupings: distances.either_grouping,
+    syntax.IsJson: structures.is_json,
+    syntax.Like: texts.like,
+    syntax.Between: _B.between,
+    syntax.InList: _B.in_,
+    syntax.InQuery: _B.in_,
+    syntax.Subquery: _B.subquery,
+    syntax.Exists: _B.exists,
+    syntax.ArrayQuery: structures.array_query,
+    syntax.Array: structures.array,
+    syntax.Case: conditional.case,
+    syntax.Cast: casts.cast,
+    syntax.Collate: texts.collate,
+    syntax.Subscript: structures.subscript,
+    syntax.Field: calls.field,
+    syntax.Call: calls.bind,
+}
+
+
+def _recorded(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
+    bound, types = binding_methods()[type(node)](binder, node), binder.context.node_types
+    assert types is not None
+    types[node] = bound.type
+    return bound
+
+
+_RECORDING: Final[Methods] = dict.fromkeys(_METHODS, _recorded)
+
+
+@overridable
+def binding_methods() -> Methods:
+    """The function that binds each kind of node."""
+    return _METHODS

@@ -1,0 +1,140 @@
+"""Binds ``x op ANY (...)`` and ALL, of a subquery or an array."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from operator import eq, ge, gt, le, lt, ne
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.query.binder.queries.volatile_inputs import with_value
+from exdbsql.engine.query.binder.scalars import operator_calls, rows, structures, texts
+from exdbsql.engine.query.functions.conversions import compared_as
+from exdbsql.engine.query.functions.signatures import is_extension_type
+from exdbsql.engine.query.ir.expressions import Call, Case, Column, Const, Expr, IsNull, Not, Quantified, null, true
+from exdbsql.engine.query.ir.plan import (
+    CteScan,
+    Derived,
+    OneRow,
+    OutputColumn,
+    Plan,
+    Project,
+    ProjectSet,
+    With,
+    output_columns,
+    used_rels,
+)
+from exdbsql.engine.query.ir.volatility import differs_per_row, has_effects
+from exdbsql.engine.query.library import array_values as arrays
+from exdbsql.engine.query.semantics import extension_operators, operators
+from exdbsql.engine.query.semantics.context import COMPARE
+from exdbsql.engine.query.semantics.outputs import comparable_with_query, settle
+from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, array_of
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+
+_COMPARE: Final[dict[str, Callable[[Any, Any], Any]]] = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
+
+
+def bind(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
+    """Any operator with ANY or ALL."""
+    if isinstance(node.right, syntax.Query):
+        return _of_query(binder, node, node.right)
+    return _of_items(binder, node, _left(binder, node), binder.bind(node.right))
+
+
+def _left(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
+    return operator_calls.operand(binder.context, node, binder.bind(node.left))
+
+
+def _of_items(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
+    if node.op in texts.MATCH_OPERATORS and not (is_extension_type(left.type) or is_extension_type(items.type)):
+        return texts.match_quantified(binder.context, node, left, items)
+    return _of_array(binder, node, left, items)
+
+
+def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Query) -> Expr:
+    context, op = binder.context, operators.COMPARISONS.get(node.op)
+    if node.op in texts.MATCH_OPERATORS:
+        return _of_items(binder, node, _left(binder, node), structures.array_of_query(binder, query))
+    if rows.is_row(node.left) and (node.op, node.is_all) in (("=", False), ("<>", True)):
+        found = binder.in_query(node, node.left, query)
+        return Not(BOOLEAN, found.nullable, found) if node.is_all else found
+    plan = binder.query(query)
+    if op is not None and not rows.is_row(node.left):
+        binder.one_column(plan, query)
+        left = [_left(binder, node)]
+        if not differs_per_row(left[0]) or ((op, node.is_all) == ("==", False) and not used_rels(plan)):
+            (arg,), plan = comparable_with_query(context, node, op, left, plan)
+            return Quantified(BOOLEAN, True, op, arg, plan, node.is_all)
+    else:
+        left = [_left(binder, node)] if op is None else rows.values(binder, node.left, None)
+    return row_by_row(binder, node, left, plan)
+
+
+def row_by_row(binder: ExpressionBinder, node: syntax.Quantified, left: list[Expr], plan: Plan) -> Expr:
+    """Compute `left` and apply the operator for each row of a subquery, until the result is known."""
+    context, op = binder.context, operators.COMPARISONS.get(node.op)
+    plan, rel = settle(context, plan), context.new_rel()
+    right: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(output_columns(plan))]
+    if len(left) != len(right):
+        message = f"subquery has too {'many' if len(right) > len(left) else 'few'} columns"
+        raise context.error(node, message, sqlstate.SYNTAX_ERROR)
+    test = _applied(binder, node, left[0], right[0]) if op is None else rows.compared(binder, node, op, left, right)
+    if has_effects(plan) and not used_rels(plan):  # The tests may run many times, but the subquery runs once.
+        table = context.new_cte()
+        rows_once = CteScan(rel, table, "any", len(right), is_materialized=True)
+        found = _for_each(node, rows_once, test, is_repeated=differs_per_row(test))
+        return replace(found, plan=With(((table, "any", plan),), found.plan))
+    return _for_each(node, Derived(rel, plan, "any", len(right)), test, is_repeated=differs_per_row(test))
+
+
+def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
+    context, op = binder.context, operators.COMPARISONS.get(node.op)
+    if items.type is None:
+        registered = extension_operators.overload(node.op, (left.type, None))
+        wanted = (registered and registered.args[1]) or left.type or TEXT
+        items = operators.resolved(context, node.right, items, array_of(wanted.unconstrained))
+    element = items.known_type.element
+    if element is None:
+        raise context.error(node.right, "op ANY/ALL (array) requires array on right side", sqlstate.WRONG_OBJECT_TYPE)
+    if op is None:
+        return _of_elements(binder, node, left, items)
+    if left.type is None:
+        left = operators.resolved(context, node, left, element, COMPARE)
+    a, b = operators.operand_types(context, node, op, left, Const(element, True, None))
+    args = compared_as(left, a), compared_as(items, array_of(b))
+    function = _COMPARE[op]
+    names = (("quantified_array", arrays.quantified_array), (f"compare_{function.__name__}", function))
+    template = f"quantified_array({{0}}, {{1}}, compare_{function.__name__}, {node.is_all})"
+    return Call(BOOLEAN, True, f"{op} {'ALL' if node.is_all else 'ANY'}", template, args, strict=False, names=names)
+
+
+def _of_elements(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
+    """Apply an operator other than a comparison to each element. A NULL array gives one test, which is NULL."""
+    context, element, is_repeated = binder.context, items.known_type.element, differs_per_row((left, items))
+    source: Plan = OneRow()
+    if differs_per_row(left):
+        source, left = with_value(source, left, context)
+    source, items = with_value(source, items, context)
+    rel, template = context.new_rel(), "([(None,)] if {0} is None else unnest({0}))"
+    elements = Call(element, False, "unnest", template, (items,), strict=False, names=(("unnest", arrays.unnest),))
+    test = _applied(binder, node, left, Column(element, True, rel, 0, "element"))
+    test = Case(BOOLEAN, True, ((IsNull(BOOLEAN, False, items, True), test),), null(BOOLEAN))
+    return _for_each(node, ProjectSet(rel, source, (elements,)), test, is_repeated=is_repeated)
+
+
+def _applied(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, right: Expr) -> Expr:
+    test = operator_calls.applied(binder, syntax.Operator(node.start, node.op, node.left, node.left), left, right)
+    if test.type != BOOLEAN:
+        raise binder.context.error(node, "op ANY/ALL requires operator to yield boolean", sqlstate.WRONG_OBJECT_TYPE)
+    return test
+
+
+def _for_each(node: syntax.Quantified, source: Plan, test: Expr, *, is_repeated: bool) -> Quantified:
+    """``true = ANY (SELECT test FROM source)``, or ALL."""
+    tests = Project(source, (test,), (OutputColumn("test", BOOLEAN, test.nullable),), 1)
+    return Quantified(BOOLEAN, True, "==", true(), tests, node.is_all, is_repeated)

@@ -1,0 +1,168 @@
+"""Binds arrays, subscripts and IS JSON."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.query.binder.scalars import keyed_subscripts
+from exdbsql.engine.query.functions.conversions import convert
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, ScalarSubquery
+from exdbsql.engine.query.library import array_values as arrays
+from exdbsql.engine.query.library.json_texts import is_json as text_is_json
+from exdbsql.engine.query.library.jsonb_reading import jsonb_path
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.alternatives import unify_alternatives
+from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.catalog_types import CHAR, is_vector
+from exdbsql.schema.types.sql_types import (
+    BOOLEAN,
+    INTEGER,
+    JSONB,
+    NAME,
+    TEXT,
+    array_of,
+)
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+
+_INTEGER: Final = re.compile(r"\s*[+-]?[0-9]+")
+
+
+# arrays
+
+
+def array(binder: ExpressionBinder, node: syntax.Array) -> Expr:
+    """``ARRAY[...]``."""
+    if not node.elements:
+        raise binder.context.error(
+            node, "cannot determine type of empty array", "42P18", "cast it to the type: ARRAY[]::integer[]"
+        )
+    return array_of_elements(binder, node, [binder.bind(e) for e in node.elements])
+
+
+def array_of_elements(binder: ExpressionBinder, node: syntax.Expression, elements: list[Expr]) -> Expr:
+    """An array of bound elements."""
+    unified, target = unify_alternatives(binder.context, node, elements, "ARRAY")
+    if target is None:
+        unified, target = [operators.resolved(binder.context, node, e, TEXT) for e in unified], TEXT
+    slots = ", ".join(f"{{{i}}}" for i in range(len(unified)))
+    name = "array_of"
+    return Call(
+        array_of(target.unconstrained),
+        False,
+        "array",
+        f"{name}({slots})",
+        tuple(unified),
+        strict=False,
+        names=((name, arrays.array_of),),
+    )
+
+
+def array_query(binder: ExpressionBinder, node: syntax.ArrayQuery) -> Expr:
+    """``ARRAY(SELECT ...)``."""
+    return array_of_query(binder, node.query)
+
+
+def array_of_query(binder: ExpressionBinder, query: syntax.Query) -> Expr:
+    """The values of a query's only column, as an array."""
+    plan = binder.query(query)
+    column = binder.one_column(plan, query)
+    return ScalarSubquery(array_of(column.known_type.unconstrained), False, plan, whole=True)
+
+
+def subscript(binder: ExpressionBinder, node: syntax.Subscript) -> Expr:
+    """``a[i]``, ``a[i][j]``, ``a[i:j]``; of a jsonb, ``d['key']``."""
+    arg = binder.bind(node.operand)
+    positions = [index.upper for index in node.indexes if not index.is_slice and index.upper is not None]
+    has_slice = len(positions) < len(node.indexes)
+    if arg.type is not None and arg.type.name == "jsonb":
+        if has_slice:
+            raise binder.context.error(node, "jsonb subscript does not support slices", sqlstate.DATATYPE_MISMATCH)
+        return _member(binder, arg, positions)
+    if keyed := keyed_subscripts.bind(binder, arg, node.indexes):
+        return keyed
+    if arg.type is NAME and len(positions) == 1 and not has_slice:
+        return Call(CHAR, True, "subscript", "{0}[{1}:][:1]", (arg, _index(binder, positions[0], arg)))
+    if arg.type is None or arg.type.element is None:
+        raise binder.context.error(
+            node,
+            f"cannot subscript type {operators.type_name(arg.type)} because it does not support subscripting",
+            sqlstate.DATATYPE_MISMATCH,
+        )
+    if not has_slice:
+        indexes = [_index(binder, position, arg) for position in positions]
+        slots = ", ".join(f"{{{i}}}" for i in range(len(indexes) + 1))
+        names = (("element_at", arrays.element_at),)
+        return Call(
+            arg.type.element, True, "subscript", f"element_at({slots})", (arg, *indexes), strict=False, names=names
+        )
+    return _slice(binder, arg, node.indexes)
+
+
+def _slice(binder: ExpressionBinder, arg: Expr, indexes: Sequence[syntax.Index]) -> Expr:
+    args: list[Expr] = [arg]
+    parts = []
+    for index in indexes:
+        ends = []
+        for end in (index.lower if index.is_slice else syntax.Number(-1, "1"), index.upper):
+            ends.append("None" if end is None else f"{{{len(args)}}}")
+            if end is not None:
+                args.append(_index(binder, end, arg))
+        pair = f"({', '.join(ends)})"
+        parts.append(("bounds", "open_bounds", "")[ends.count("None")] + pair)
+    names = (("sliced", arrays.sliced), ("bounds", arrays.bounds), ("open_bounds", arrays.open_bounds))
+    nullable = any(a.nullable for a in args)
+    return Call(
+        arg.type, nullable, "slice", f"sliced({{0}}, {', '.join(parts)})", tuple(args), strict=False, names=names
+    )
+
+
+def slice_bounds(binder: ExpressionBinder, index: syntax.Index) -> tuple[Expr, Expr]:
+    """The bounds of ``[i:j]`` in an assignment; one that is left out is the array's own, which -1 stands for."""
+    low, high = (
+        Const(INTEGER, False, -1) if end is None else _index(binder, end) for end in (index.lower, index.upper)
+    )
+    return low, high
+
+
+def _index(binder: ExpressionBinder, node: syntax.Expression, of: Expr | None = None) -> Expr:
+    index = operators.assigned(binder.context, node, binder.bind(node), INTEGER, "array subscript")
+    return (
+        Call(INTEGER, index.nullable, "subscript", "({0} + 1)", (index,))
+        if of is not None and is_vector(of.type)
+        else index
+    )
+
+
+def _member(binder: ExpressionBinder, arg: Expr, keys: Sequence[syntax.Expression]) -> Expr:
+    for node in keys:
+        # A subscript is a step of a path, so '0' finds an element and 0 a member. For other constants it is ->.
+        is_name = isinstance(node, syntax.String) and not _INTEGER.fullmatch(binder.context.literal_value(node))
+        found = operators.find_operator(binder.context, node, "->", arg, binder.bind(node))
+        if found is None:
+            raise binder.context.error(
+                node, "subscript type is not supported", sqlstate.DATATYPE_MISMATCH, "use a text or integer subscript"
+            )
+        if not is_name and isinstance(found, Call):
+            names = (("jsonb_path", jsonb_path),)
+            found = Call(JSONB, True, "subscript", "jsonb_path({0}, [str({1})])", found.args, names=names)
+        arg = found
+    return arg
+
+
+# JSON
+
+
+def is_json(binder: ExpressionBinder, node: syntax.IsJson) -> Expr:
+    """``IS [NOT] JSON [VALUE | ARRAY | OBJECT | SCALAR] [WITH | WITHOUT UNIQUE KEYS]``."""
+    arg = binder.bind(node.operand)
+    if arg.type is not None and arg.type.is_json:
+        arg = convert(arg, TEXT)
+    arg = operators.implicit(binder.context, node, arg, TEXT, "argument of IS JSON")
+    call = f"text_is_json({{0}}, {node.kind.upper()!r}, {node.unique_keys})"
+    names = (("text_is_json", text_is_json),)
+    return Call(BOOLEAN, arg.nullable, "IS JSON", f"(not {call})" if node.negated else call, (arg,), names=names)

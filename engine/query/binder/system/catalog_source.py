@@ -1,0 +1,135 @@
+"""Supplies the parts of the system catalogs that require binding: view columns and printed definitions."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import cache
+
+from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
+from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.catalog.source import CatalogSource
+from exdbsql.engine.query.catalog.view_text import with_column_names
+from exdbsql.engine.query.ir.plan import output_columns
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.schema.base.overrides import bind_stored
+from exdbsql.schema.base.statements import split_statements
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.references import shown_text
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import Column, Table, TableKind
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import Placeholders, parse_statement
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.pseudo_types import is_pseudo
+from exdbsql.schema.types.sql_types import TEXT, SqlType
+
+
+def _query_columns(query: str, dictionary: Dictionary) -> tuple[Column, ...]:
+    context = StatementContext(query, dictionary, Placeholders(), ())
+    context.only_checks = True
+    _, plan = QueryBinder(context).bind_text(query, 0)
+    return tuple(Column(column.name, column.type or TEXT) for column in output_columns(plan))
+
+
+def _items(text: str) -> Iterator[str]:
+    """The expressions of a list, such as ``pg_index.indexprs``."""
+    depth = start = 0
+    for token in tokenize(text):
+        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
+        if depth == 0 and token.is_symbol(","):
+            yield text[start : token.start]
+            start = token.end
+    yield text[start:]
+
+
+class BoundSource(CatalogSource):
+    """Binds each definition when it is first needed."""
+
+    def __init__(self, names: Names) -> None:
+        super().__init__(names)
+        self._query_columns = cache(lambda name: _query_columns(self.queries[name], self.dictionary))
+
+    def view_columns(self, name: str) -> tuple[Column, ...]:
+        declared, columns = self.views[name].columns, self._query_columns(name)
+        return *(Column(new, old.type) for new, old in zip(declared, columns, strict=False)), *columns[len(declared) :]
+
+    def used_columns(self, query: str, relation: str) -> list[int]:
+        if relation not in self.tables and relation not in self.views:
+            return []
+        used = resolver().used_columns(query, self.dictionary, relation)
+        return [number for number, column in enumerate(self.columns(relation), 1) if column.name in used]
+
+    def needs_primary_key(self, query: str, table: Table) -> bool:
+        if "GROUP BY" in query.upper():
+            tables = self.dictionary.tables.set(table.name, replace(table, primary_key=None))
+            try:
+                _query_columns(query, replace(self.dictionary, tables=tables))
+            except ProgrammingError:
+                return True
+        return False
+
+    def _parsed(
+        self, text: str, table: Table | None, aliases: tuple[str, ...] = ()
+    ) -> tuple[ExpressionBinder, list[syntax.Expression]]:
+        parsed = parse_statement(f"SELECT {text}")
+        context = StatementContext.of(parsed, self.dictionary, ())
+        context.node_types = {} if self.names.extensions else None
+        scope = Scope(context)
+        if table is not None:
+            for alias in aliases or (table.name,):
+                scope.add(table_source(table, alias, context.new_rel()))
+        assert isinstance(parsed.tree, syntax.Select)
+        nodes = [target.value for target in parsed.tree.targets]
+        return ExpressionBinder(context, scope, QueryBinder(context), "a definition"), nodes
+
+    def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
+        binder, nodes = bind_stored(self._parsed, text, table)
+        items = list(_items(text))
+        if len(items) == 1:
+            return shown_text(deparse(binder, nodes[0], text, self.names, pretty=pretty) if nodes else text, self.names)
+        return ", ".join(self.expression_sql(part, table, pretty) for part in items)
+
+    def value_sql(self, text: str, target: SqlType) -> str:
+        base = base_and_domain(target)[0]
+        if isinstance(self._parsed(text, None)[1][0], syntax.String | syntax.Null):
+            if is_pseudo(base):
+                return f"{text}::unknown"
+            text = f"{text}::{base}"
+        return self.expression_sql(text, None)
+
+    def condition_sql(self, text: str, relation: str, pretty: bool = False) -> str:
+        binder, (node,) = self._parsed(text, self.tables.get(relation), ("old", "new"))
+        return shown_text(deparse(binder, node, text, self.names, pretty=pretty), self.names)
+
+    def body_sql(self, routine: Routine) -> str:
+        if routine.body_form == "atomic":
+            statements = (self._statement_sql(one.text, routine) for one in split_statements(routine.body))
+            return "BEGIN ATOMIC\n" + "".join(f" {text};\n" for text in statements) + "END"
+        types = [base_and_domain(self.routine_type(one.type))[0] for one in routine.inputs]
+        columns = tuple(Column(one.name, t) for one, t in zip(routine.inputs, types, strict=True) if one.name)
+        binder, (node,) = self._parsed(
+            routine.body, Table(ARGUMENTS_ID, bare_name(routine.name), TableKind.LOCAL, columns)
+        )
+        for slot, t in zip(binder.context.slots, types, strict=False):
+            slot.type = t
+        return f"RETURN {shown_text(deparse(binder, node, routine.body, self.names, pretty=False), self.names)}"
+
+    def expression_type(self, text: str, table: Table) -> SqlType:
+        binder, nodes = bind_stored(self._parsed, text, table)
+        return bind_stored(binder.bind, nodes[0]).type or TEXT
+
+    def _statement_sql(self, text: str, routine: Routine | None = None) -> str:
+        if self.names.extensions:
+            text = resolver().qualified_statement(text, routine, self.names)
+        return shown_text(text, self.names)
+
+    def query_sql(self, name: str) -> str:
+        query = self._statement_sql(resolver().resolved_query(self.queries[name], self.dictionary))
+        own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
+        return f" {with_column_names(query, own, declared)};"

@@ -1,0 +1,112 @@
+"""Binds ``current_user`` and ``session_user``, and implements the privilege inquiry functions."""
+
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.lookups import Lookups
+from exdbsql.engine.query.catalog.system_views import find_system_view
+from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.ownership import relation_key
+from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey, language_key
+from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import NAME
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+
+CURRENT_USER: Final = Call(NAME, False, "current_user", "txn.given_values.current_user", ())
+_SESSION_USER: Final = Call(NAME, False, "session_user", "txn.given_values.session_user", ())
+
+INQUIRIES: Final = {
+    f"has_{kind}_privilege": kind for kind in ("table", "sequence", "schema", "database", "function", "language")
+} | {
+    "pg_has_role": "role",
+    "has_column_privilege": "table",
+    "has_any_column_privilege": "table",
+}
+
+
+def user(binder: "ExpressionBinder", node: syntax.ValueKeyword) -> Expr:
+    """Bind ``current_user``, one of its synonyms, or ``session_user``."""
+    return _SESSION_USER if node.name == "session_user" else CURRENT_USER
+
+
+def role_name(access: Access, oid: int) -> str:
+    """``pg_get_userbyid``."""
+    return next((role.name for role in access.roles.values() if role.id == oid), f"unknown (OID={oid})")
+
+
+class PrivilegeInquiry:
+    """One of the functions in INQUIRIES. Roles and objects are given by name or OID."""
+
+    def __init__(self, kind: str, names: Names, lookups: Lookups) -> None:
+        self._lookups = lookups
+        self._kind = kind
+        self._names = names
+        self._dictionary = dictionary = names.dictionary
+        self._access = dictionary.access
+        self._relations = {oids.oid_of("class", name): name for name in dictionary.relation_names()}
+
+    def __call__(self, role: str | int, target: str | int, privileges: str) -> bool | None:
+        """Whether the role has any of the comma-separated privileges, or None for an unknown object OID."""
+        access, name = self._access, self._role(role)
+        wanted = [self._privilege(text) for text in privileges.split(",")]
+        if self._kind == "role":
+            of = self._role(target)
+            return any(
+                access.is_admin(name, of) if option else access.is_member(name, of, inherited=privilege == "USAGE")
+                for privilege, option in wanted
+            )
+        if self._kind == "table" and self._is_catalog(target):
+            return access.is_superuser(name) or ("SELECT", False) in wanted
+        routine = self._lookups.routine(target) if self._kind == "function" else None
+        if routine is not None and routine.key is None:
+            return access.is_superuser(name) or ("EXECUTE", False) in wanted
+        key = routine and routine.key if self._kind == "function" else self._object(target)
+        return None if key is None else any(access.allows(name, key, one, grantable=option) for one, option in wanted)
+
+    def _role(self, role: str | int) -> str:
+        if isinstance(role, int):
+            return role_name(self._access, role)
+        return role if role == PUBLIC else self._access.role(role).name
+
+    def _privilege(self, text: str) -> tuple[str, bool]:
+        word, _, option = text.strip().upper().partition(" ")
+        word = "TEMPORARY" if word == "TEMP" else word
+        known = PRIVILEGES.get(self._kind, ("MEMBER", "USAGE"))
+        if word not in known or option not in ("", "WITH GRANT OPTION", "WITH ADMIN OPTION"):
+            raise DataError(f'unrecognized privilege type: "{text.strip()}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        return word, bool(option)
+
+    def _is_catalog(self, target: str | int) -> bool:
+        if isinstance(target, int):
+            return target in oids.CATALOGS.values()
+        schema, _, name = target.rpartition(".")
+        return find_system_view(schema or None, name) is not None
+
+    def _object(self, target: str | int) -> ObjectKey | None:
+        if self._kind == "database":
+            known = self._dictionary.databases
+            return ObjectKey("database", next((one for one in known if target in (one, oids.database_oid(one))), ""))
+        if self._kind == "language":
+            name = next((one for one, (oid, _) in oids.LANGUAGES.items() if target in (one, oid)), None)
+            if name is None and isinstance(target, str):
+                raise ProgrammingError(f'language "{target}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+            return None if name is None else language_key(self._names.path.database, name)
+        if self._kind == "schema":
+            name = next(
+                (one for one in (*oids.NAMESPACES, *self._names.schemas) if target in (one, oids.namespace_oid(one))),
+                None,
+            )
+            if name is None and isinstance(target, str):
+                raise ProgrammingError(f'schema "{target}" does not exist', sqlstate=sqlstate.INVALID_SCHEMA_NAME)
+            return None if name is None else ObjectKey("schema", self._names.schemas.get(name, name))
+        if isinstance(target, int):
+            return relation_key(self._dictionary, self._relations.get(target, ""))
+        key = relation_key(self._dictionary, self._names.relation(split_identifiers(target)))
+        if key is None:
+            raise ProgrammingError(f'relation "{target}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+        return key

@@ -1,0 +1,287 @@
+"""The values that one session has set, and how transactions undo them.
+
+:mod:`exdbsql.commands.configuration.setting_definitions` lists the settings.
+"""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from itertools import chain
+from typing import Final, TypeVar
+
+from exdbsql.commands.configuration.setting_definitions import (
+    CUSTOM,
+    DECLARED,
+    MESSAGE_LEVELS,
+    SETTINGS,
+    find_setting,
+    unknown_setting,
+)
+from exdbsql.commands.configuration.setting_types import Setting
+from exdbsql.commands.configuration.tuning_settings import TUNING
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER, denied
+from exdbsql.schema.values.date_style import DateStyle, parse_date_style
+from exdbsql.schema.values.session_zone import parse_zone
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Values:
+    """The session-level and SET LOCAL values, or a saved copy of them."""
+
+    session: Mapping[str, str]
+    local: Mapping[str, str]
+
+
+_NOTHING_SET: Final = Values({}, {})
+_SHORT_VALUE: Final = 64
+IDENTITY: Final = ("role", "session_authorization")
+
+
+class Settings:
+    """The settings of one session. A rollback undoes the transaction's changes.
+
+    Attributes:
+        values: the current values.
+        before: the values before the transaction's first change, or None.
+        changed: called after every change.
+        selected_role, session_user: the roles that the settings "role" and "session_authorization" select.
+        current_user: the role whose privileges apply. It is `selected_role`, except within `run_as`.
+        check_growth: called with the size of a new custom setting or of a long value. It may raise.
+        check_identity: called with the name and value before one of those two is set.
+        identity_changed: called when one of those roles has changed.
+        is_restricted: whether a security-restricted operation is running.
+        is_superuser: whether a role is a superuser.
+    """
+
+    __slots__ = (
+        "_acting",
+        "_custom",
+        "_defaults",
+        "before",
+        "changed",
+        "check_growth",
+        "check_identity",
+        "current_user",
+        "identity_changed",
+        "is_restricted",
+        "is_standby",
+        "is_superuser",
+        "selected_role",
+        "session_user",
+        "values",
+    )
+
+    def __init__(self) -> None:
+        self._custom: frozenset[str] = frozenset()  # a custom setting exists once it was set, even after a rollback
+        self.values = _NOTHING_SET
+        self.before: Values | None = None
+        self.changed: Callable[[], None] = lambda: None
+        self._defaults = {"role": "none", "session_authorization": SUPERUSER}
+        self.current_user = self.selected_role = self.session_user = SUPERUSER
+        self._acting: str | None = None
+        self.check_growth: Callable[[int], None] = lambda size: None
+        self.check_identity: Callable[[str, str], None] = lambda name, value: None
+        self.identity_changed: Callable[[], None] = lambda: None
+        self.is_restricted = False
+        self.is_standby: Callable[[], bool] = bool
+        self.is_superuser: Callable[[str], bool] = lambda role: role == SUPERUSER
+
+    def set_defaults(self, defaults: Mapping[str, str]) -> None:
+        """Add defaults of the server or of a role, to which RESET returns. Errors are those of `set`."""
+        checked = Settings()
+        checked.is_superuser = lambda role: True
+        for name, value in defaults.items():
+            checked.set(name, value)
+        self._defaults = {**self._defaults, **checked.values.session}
+        self._custom |= checked._custom
+        self.go_back(Values(self.values.session, self.values.local))
+
+    def report_version(self, version: str) -> None:
+        """Replace `server_version`, for clients that expect a version of PostgreSQL."""
+        self._defaults = {**self._defaults, "server_version": version}
+
+    def report_connection_limit(self, limit: int) -> None:
+        """Replace `max_connections` with the server's limit."""
+        self._defaults = {**self._defaults, "max_connections": str(limit)}
+
+    def get(self, name: str) -> str:
+        """The value as text.
+
+        Raises:
+            ProgrammingError: no such setting (42704).
+        """
+        if name == "is_superuser":
+            return "on" if self.is_superuser(self.current_user) else "off"
+        if name == "in_hot_standby":
+            return "on" if self.is_standby() else "off"
+        setting = self._find(name)
+        if setting is CUSTOM and name not in self._custom:
+            raise unknown_setting(name)
+        return self.values.local.get(name, self.values.session.get(name, self._defaults.get(name, setting.default)))
+
+    def _find(self, name: str) -> Setting:
+        return Setting("", self._identity) if name in IDENTITY else find_setting(name)
+
+    def _identity(self, name: str, value: str) -> str:
+        self.check_identity(name, value)
+        return value
+
+    def copy(self) -> "Settings":
+        """The current values, independent of the session."""
+        other = Settings()
+        other.values, other._custom, other._defaults = self.values, self._custom, self._defaults
+        other.is_superuser, other.current_user, other.is_standby = self.is_superuser, self.current_user, self.is_standby
+        other._acting, other.is_restricted = self._acting, self.is_restricted
+        return other
+
+    def date_style(self) -> DateStyle:
+        """The values of DateStyle, IntervalStyle, TimeZone and bytea_output."""
+        style, (_, zone) = parse_date_style(self.get("datestyle")), parse_zone(self.get("timezone"))
+        if self.get("intervalstyle") == "iso_8601":
+            style = replace(style, iso_intervals=True)
+        if self.get("bytea_output") == "escape":
+            style = replace(style, escapes_bytes=True)
+        return style if zone is None else replace(style, zone=zone)
+
+    def reset_value(self, name: str) -> str:
+        """The value that RESET restores."""
+        return self._defaults.get(name, self._find(name).default)
+
+    def reports(self, level: str) -> bool:
+        """Whether `client_min_messages` lets a message of this level reach the client."""
+        return MESSAGE_LEVELS.index(level) >= MESSAGE_LEVELS.index(self.get("client_min_messages"))
+
+    def set(self, name: str, value: str | None, *, local: bool = False, in_transaction: bool = False) -> None:
+        """Change a setting; None puts the default back.
+
+        Args:
+            name: which.
+            value: as text.
+            local: until the end of the transaction.
+            in_transaction: there is one, which may be rolled back.
+
+        Raises:
+            ProgrammingError: no such setting (42704), a value that it does not take (22023), one that cannot be changed
+                (55P02).
+        """
+        setting = self._find(name)
+        if self._acting is not None and name in IDENTITY:
+            place = "security-restricted operation" if self.is_restricted else "security-definer function"
+            raise denied(f'cannot set parameter "{name}" within {place}')
+        if setting.is_privileged and not self.is_superuser(self.current_user):
+            raise denied(f'permission denied to set parameter "{name}"')
+        if setting.check is None:
+            raise ProgrammingError(
+                f'parameter "{name}" cannot be changed', sqlstate=states.CANNOT_CHANGE_RUNTIME_PARAMETER
+            )
+        new = None if value is None else setting.check(name, value)
+        if name == "datestyle" and new is not None:
+            new = str(parse_date_style(new, parse_date_style(self.get(name))))
+        is_new = setting is CUSTOM and name not in self._custom
+        if is_new or (new is not None and len(new) > _SHORT_VALUE):
+            self.check_growth(len(name) + len(new or ""))
+        if is_new:
+            self._custom |= {name}
+        if name == "session_authorization":
+            self.set("role", None if new is None else "none", local=local, in_transaction=in_transaction)
+        if local:
+            default = self._defaults.get(name, setting.default)
+            made = Values(self.values.session, _with(self.values.local, name, default if new is None else new))
+        else:
+            made = Values(_with(self.values.session, name, new), _with(self.values.local, name, None))
+        if self.before is not None and not (in_transaction or local):  # what else was set is undone, and this is not
+            self.before = Values(_with(self.before.session, name, new), self.before.local)
+        self._replace(made, in_transaction)
+
+    def reset_all(self, *, in_transaction: bool = False) -> None:
+        """Restore the default of every setting except the roles."""
+        parts = (self.values.session, self.values.local)
+        session, local = ({name: part[name] for name in IDENTITY if name in part} for part in parts)
+        self._replace(Values(session, local), in_transaction)
+
+    def _replace(self, made: Values, in_transaction: bool) -> None:
+        if in_transaction and self.before is None:
+            self.before = self.values
+        self.go_back(made)
+
+    def go_back(self, values: Values) -> None:
+        """What is set is what was set once."""
+        if values is not self.values:
+            self.values = values
+            if self._choose_roles():
+                self.identity_changed()
+            self.changed()
+
+    def _choose_roles(self) -> bool:
+        """Derive the three roles from the values, and return whether one has changed."""
+        before = self.current_user, self.selected_role, self.session_user
+        role, self.session_user = map(self.get, IDENTITY)
+        self.selected_role = self.session_user if role == "none" else role
+        self.current_user = self._acting or self.selected_role
+        return before != (self.current_user, self.selected_role, self.session_user)
+
+    def run_as(self, role: str, work: Callable[[], T], restricted: bool) -> T:
+        """The settings' part of :meth:`~exdbsql.engine.txn.session_sequences.SessionValues.run_as`."""
+        outer, values = (self._acting, self.is_restricted), self.values
+        try:
+            self._act(role, restricted or self.is_restricted)
+            return work()
+        finally:
+            undone = values if restricted and self.values is not values else None
+            try:
+                self._act(*outer, undone)
+            except BaseException:  # a cancellation must not leave the session with the other role
+                self._act(*outer, undone)
+                raise
+
+    def _act(self, role: str | None, restricted: bool, values: Values | None = None) -> None:
+        """Calling this again completes an interrupted call."""
+        self._acting, self.is_restricted, self.values = role, restricted, values or self.values
+        self._choose_roles()
+        self.identity_changed()
+        if values is not None:
+            self.changed()
+
+    def end_transaction(self, *, undo: bool) -> None:
+        """The transaction is over: SET LOCAL ends, and where it is undone so is SET."""
+        before, self.before = self.before, None
+        if before is not None:
+            self.go_back(before if undo else Values(self.values.session, {}))
+
+    def held_sizes(self, saved: Iterable[Values]) -> Iterator[int]:
+        """The lengths of the custom names, and of the values that are current or that a rollback may restore."""
+        yield from map(len, self._custom)
+        seen: set[int] = set()
+        for values in chain((self.values, self.before or _NOTHING_SET), saved):
+            for value in (*values.session.values(), *values.local.values()):
+                if id(value) not in seen:
+                    seen.add(id(value))
+                    yield len(value)
+
+    def drop_custom(self) -> None:
+        """Free the custom settings of a session that has ended."""
+        kept = {name: value for name, value in self.values.session.items() if name not in self._custom}
+        self.values, self._custom = Values(kept, {}), frozenset()
+
+    def all(self) -> list[tuple[str, str]]:
+        """Every setting with its value, by name."""
+        return [(name, self.get(name)) for name in SETTINGS]
+
+
+def usable_settings(stored: Mapping[str, str]) -> dict[str, str]:
+    """The stored settings of a role or database, without the values that only an earlier release accepted."""
+    usable = dict(stored)
+    for name in stored.keys() & (TUNING.keys() | DECLARED.keys()):
+        try:
+            Settings().set(name, stored[name])
+        except ProgrammingError:
+            del usable[name]
+    return usable
+
+
+def _with(values: Mapping[str, str], name: str, value: str | None) -> Mapping[str, str]:
+    rest = {known: text for known, text in values.items() if known != name}
+    return rest if value is None else {**rest, name: value}

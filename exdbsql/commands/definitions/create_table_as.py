@@ -1,0 +1,92 @@
+"""CREATE TABLE AS: creates a table and inserts the result of a query in one transaction.
+
+As in PostgreSQL, the table has no constraints. The query runs only on this node. Other nodes receive a CREATE TABLE
+statement and the rows.
+"""
+
+from typing import Any
+
+from exdbsql.commands.context import CommandSession
+from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement
+from exdbsql.commands.syntax.control import CreateTableAs
+from exdbsql.common.result import ColumnInfo
+from exdbsql.engine.query.functions.conversions import unpadded_rows
+from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.manifests import listing
+from exdbsql.schema.base.stored_names import schema_of
+from exdbsql.schema.changes.ownership import require_schema
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
+from exdbsql.schema.types.nested_types import is_user_defined
+from exdbsql.schema.types.pseudo_types import is_pseudo
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.type_names import stored_type_sql
+
+
+def create_table_as(session: CommandSession, transaction: Transaction, statement: CreateTableAs) -> int:
+    """Make the table and fill it; how many rows it has. The caller undoes a failure.
+
+    Raises:
+        ProgrammingError: the relation exists (42P07), two columns have one name (42701), too many names (42601).
+        Error: what the query raises.
+    """
+    query, values = _bound_query(session, statement)
+    columns = query.shape.columns or ()
+    if len(statement.columns) > len(columns):
+        raise ProgrammingError("too many column names were specified", sqlstate=SYNTAX_ERROR)
+    names = [*statement.columns, *[column.name for column in columns[len(statement.columns) :]]]
+    for name, column in zip(names, columns, strict=True):
+        if column.sql_type is not None and is_pseudo(column.sql_type):
+            raise ProgrammingError(f'column "{name}" has pseudo-type record', sqlstate=INVALID_TABLE_DEFINITION)
+    if statement.on_commit is None:
+        schema = require_schema(transaction.below, schema_of(statement.name))
+        transaction.below.access.require(session.settings.current_user, schema, "CREATE")
+    rows = session.run_nested(transaction, query, values) if statement.with_data else []
+    types = [
+        stored_type_sql(planned.type) if _has_own_text(planned.type.element or planned.type) else _type_text(column)
+        for column, planned in zip(columns, query.statement.columns or (), strict=True)
+    ]
+    parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
+    kind, ending = f"{statement.kind} " if statement.kind else "", ""
+    if statement.on_commit is not None:
+        kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"
+    text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){ending}"
+    (made,) = parse_ddl(text, transaction.dictionary.all_types)
+    ddl = DdlText(text, made).executed_by(session.settings.current_user)
+    transaction.execute_ddl(ddl.statement, ddl.text)
+    if rows:
+        places = [at for at, column in enumerate(columns) if _is_stored_as_text(column)]
+        transaction.insert_many(transaction.table(statement.name), unpadded_rows(rows, places))
+        transaction.end_statement()
+    return len(rows)
+
+
+def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[PlannedStatement, tuple[Any, ...]]:
+    """The plan for the types of the parameters, and its values."""
+    query = statement.planned or session.plan(statement.query, statement.parameters)
+    try:
+        return query, query.bind(statement.parameters)
+    except NeedsTypedPlan:
+        query = query.typed_for(statement.parameters)
+    return query, query.bind(statement.parameters)
+
+
+def _has_own_text(kind: SqlType) -> bool:
+    return is_user_defined(kind) or bool(listing("types", kind.name))
+
+
+def _is_stored_as_text(column: ColumnInfo) -> bool:
+    """Whether the type is bpchar without a length, or an array of it."""
+    return column.type_name.removesuffix("[]") == "character" and column.size is None
+
+
+def _type_text(column: ColumnInfo) -> str:
+    sizes = [str(size) for size in (column.size, column.precision, column.scale) if size is not None]
+    name, brackets, _ = column.type_name.partition("[]")
+    if _is_stored_as_text(column):
+        return f"text{brackets}"
+    first, blank, zone = name.partition(" ") if name.startswith("time") else (name, "", "")
+    return f"{first}({', '.join(sizes)}){blank}{zone}{brackets}" if sizes else column.type_name

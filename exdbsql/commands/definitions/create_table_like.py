@@ -1,0 +1,60 @@
+"""CREATE TABLE with LIKE: runs the plain DDL of :mod:`exdbsql.schema.ddl.like` as one statement."""
+
+from functools import partial
+
+from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.engine.query.definitions.date_literals import with_iso_dates
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXCLUSIVE
+from exdbsql.schema.ddl.like import plain_statements
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_statements import CreateTableLike
+from exdbsql.schema.model.table import Column, Table, TableKind
+from exdbsql.schema.types.sql_types import TEXT
+
+
+def create_table_like(session: CommandSession, database: CommandDatabase, statement: CreateTableLike) -> None:
+    """Create the table. It raises what CREATE TABLE raises, and 42501 unless the role may read each source."""
+    table = statement.table
+    session.require_create(temporary=table.is_temporary)
+    if not table.is_temporary:
+        session.check_roles()
+        database.require_quorum()
+    sources = {clause.source: _source(session, clause.source) for clause in statement.clauses}
+    locks = {source.id: ACCESS_SHARE_LOCK for source in sources.values() if source.id > 0}
+    if session.coordination.waits:
+        session.lock_tables(locks, {} if table.is_temporary else {f"relation {table.name}": EXCLUSIVE})
+    session.perform(partial(_create, session, statement, sources), replicated=not table.is_temporary)
+
+
+def _source(session: CommandSession, name: str) -> Table:
+    """The definition of a table, or a table with the columns of a view."""
+    dictionary = session.dictionary
+    if name in dictionary.views:
+        columns = session.plan(f"SELECT * FROM {session.names.qualified(name)}").statement.columns or ()
+        return Table(0, name, TableKind.REPLICATED, tuple(Column(one.name, one.type or TEXT) for one in columns))
+    if name not in dictionary.tables and name in dictionary.relation_names():
+        raise ProgrammingError(f'relation "{name}" is invalid in LIKE clause', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    table = dictionary.table(name)
+    session.require_privilege(table, "SELECT")
+    return table
+
+
+def _create(
+    session: CommandSession, statement: CreateTableLike, sources: dict[str, Table], transaction: Transaction
+) -> None:
+    if statement.if_not_exists and statement.table.name in transaction.dictionary.relation_names():
+        return
+    mark = transaction.savepoint()
+    try:
+        for text in plain_statements(statement, sources, transaction.dictionary, lambda: transaction.dictionary):
+            text = with_iso_dates(text, transaction.dictionary)
+            ddl = DdlText(text, parse_ddl(text, transaction.dictionary.all_types)[0])
+            ddl = ddl.executed_by(session.settings.current_user)
+            transaction.execute_ddl(ddl.statement, ddl.text)
+    except BaseException:
+        transaction.rollback_to(mark)
+        raise

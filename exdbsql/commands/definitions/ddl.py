@@ -1,0 +1,161 @@
+"""Executes DDL: checks privileges, takes table locks, and runs the statement in or as a transaction."""
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+
+from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.definitions.create_table_like import create_table_like
+from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
+from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.engine.ddl.table_locks import (
+    implied_locks,
+    indexed_tables,
+    is_concurrent,
+    name_locks,
+    named_locks,
+    sequence_locks,
+)
+from exdbsql.engine.ddl.temporary import for_temporary, split_drop
+from exdbsql.engine.query.definitions.date_literals import converting_in_session
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.identifiers import quote_names
+from exdbsql.schema.base.stored_names import is_temporary_name
+from exdbsql.schema.changes.ownership import authorize_ddl
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import ConflictError, DataError, Error, NotSupportedError, OperationalError
+from exdbsql.schema.model.ddl_statements import (
+    AccessChange,
+    AlterDatabase,
+    CreateDatabase,
+    CreateTableLike,
+    DdlStatement,
+    Drop,
+    DropDatabase,
+    NamespaceStatement,
+    SetSchema,
+    command_tag,
+)
+
+
+def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
+    """Run a DDL statement. In autocommit it is a transaction like any other."""
+    try:
+        _execute(session, database, ddl)
+    except DataError as error:
+        text = converting_in_session(ddl.text, ddl.statement, error)
+        if text is None:
+            raise
+    else:
+        return
+    _execute(session, database, DdlText(text, parse_ddl(text, session.dictionary.all_types)[0]))
+
+
+def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
+    if isinstance(ddl.statement, SetSchema) and is_temporary_name(ddl.statement.name):
+        raise NotSupportedError("cannot move objects into or out of temporary schemas")
+    if isinstance(ddl.statement, CreateTableLike):
+        create_table_like(session, database, ddl.statement)
+        return
+    if parts := split_drop(ddl.statement):
+        _drop_both_sorts(session, database, *parts)
+        return
+    ddl, text = with_session_settings(session, ddl), ddl.text
+    session.check_roles()
+    if not isinstance(ddl.statement, AccessChange):  # which has its role already
+        ddl = ddl.executed_by(session.settings.current_user)
+    if for_temporary(ddl.statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
+        if ddl.tag.startswith("CREATE"):
+            session.require_create(temporary=True)
+        check_code(session, ddl.statement, text)
+        session.perform(partial(_execute_in_block, ddl), replicated=False)
+        return
+    if not isinstance(ddl.statement, AccessChange):
+        if isinstance(ddl.statement, (CreateDatabase, AlterDatabase, DropDatabase)):
+            session.check_database_statement(ddl.statement)
+        elif not isinstance(ddl.statement, NamespaceStatement):
+            authorize_ddl(session.dictionary, ddl.statement)  # before any row is read, locked or logged
+    database.require_quorum()
+    is_alone = session.block.autocommitting
+    if is_alone and session.settings.get("read_consistency") == "local":
+        database.catch_up()  # the statement must see the definitions that other nodes have committed
+    if session.coordination.waits:
+        session.lock_tables(*_locks_of(session, ddl.statement))
+        if is_concurrent(ddl.statement):
+            _await_writers(session, ddl.statement)
+    check_code(session, ddl.statement, text)
+    work = partial(_execute_alone, database, ddl) if is_alone else partial(_execute_in_block, ddl)
+    session.perform(partial(_cancellably, session, work))
+
+
+def _cancellably(session: CommandSession, work: Callable[[Transaction], None], transaction: Transaction) -> None:
+    before = transaction.catalog, transaction.temporary, dict(transaction.by_table)
+    try:
+        session.coordination.run_ddl(transaction, partial(work, transaction))
+    except OperationalError:  # a cancellation can arrive after the statement has taken effect
+        transaction.catalog, transaction.temporary, transaction.by_table = before
+        raise
+
+
+def _execute_in_block(ddl: DdlText, transaction: Transaction) -> None:
+    transaction.execute_ddl(ddl.statement, ddl.text)
+
+
+def _execute_alone(database: CommandDatabase, ddl: DdlText, transaction: Transaction) -> None:
+    """Nothing depends on the snapshot yet, so the statement takes a new one if its table has just been altered."""
+    while True:
+        try:
+            transaction.execute_ddl(ddl.statement, ddl.text)
+            database.rehearse(transaction)  # here it counts towards the statement's timeout
+            return
+        except ConflictError:
+            snapshot = transaction.snapshot
+            transaction.refresh()
+            if transaction.snapshot == snapshot:
+                raise
+
+
+def _drop_both_sorts(session: CommandSession, database: CommandDatabase, temporary: Drop, permanent: Drop) -> None:
+    """Drop temporary and permanent relations as one statement."""
+    session.check_roles()
+    if_exists, cascade = " IF EXISTS" * permanent.if_exists, " CASCADE" * permanent.cascade
+    text = f"{command_tag(permanent)}{if_exists} {quote_names(permanent.names)}{cascade}"
+    ddl = DdlText(text, permanent).executed_by(session.settings.current_user)
+    authorize_ddl(session.dictionary, ddl.statement)
+    database.require_quorum()
+    session.lock_tables(*_locks_of(session, ddl.statement))
+
+    def drop(transaction: Transaction) -> None:
+        before = transaction.temporary
+        try:
+            transaction.execute_ddl(replace(temporary, role=ddl.statement.role), "")
+            transaction.execute_ddl(ddl.statement, ddl.text)
+        except BaseException:
+            transaction.temporary = before
+            raise
+
+    session.perform(drop)
+
+
+def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[int, int], dict[str, int]]:
+    """The locks of a statement on tables and sequences, and locks on names. An invalid one may be valid after the wait."""
+    before = session.permanent_dictionary
+    named = named_locks(before, statement)
+    if session.coordination.meets_locks:
+        with suppress(Error, RecursionError):
+            made = before.preview(statement)
+            implied = {} if is_concurrent(statement) else implied_locks(before, made)
+            return implied | named | sequence_locks(before, made, statement), name_locks(before, made)
+    return named, {}
+
+
+def _await_writers(session: CommandSession, statement: DdlStatement) -> None:
+    """Let the open writers of a table end before its index is built. An invalid statement does not wait."""
+    before = session.permanent_dictionary
+    try:
+        made = before.preview(statement)
+    except (Error, RecursionError):
+        return
+    for table_id in indexed_tables(before, made):
+        session.coordination.await_writers(table_id)

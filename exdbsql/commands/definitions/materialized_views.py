@@ -1,0 +1,139 @@
+"""Executes CREATE and REFRESH MATERIALIZED VIEW. The query runs on this node, and the other nodes receive its rows."""
+
+from functools import partial
+from typing import Any
+
+from exdbsql.commands.context import CommandSession
+from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement
+from exdbsql.commands.syntax.materialized_view_syntax import Materialize
+from exdbsql.engine.query.catalog.view_text import column_positions
+from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.triggers.deferred import check_not_in_use
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
+from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.stored_names import is_temporary_name
+from exdbsql.schema.changes.materialized_views import require_materialized_view
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.ddl.resolution import resolved_ddl
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.ddl_statements import CreateView
+from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.references import shown_text
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.type_names import stored_type_sql
+
+
+def materialize(session: CommandSession, statement: Materialize) -> tuple[str, int]:
+    """Return the command tag and the row count."""
+    is_new, count = statement.query is not None, -1
+    tag = f"{'CREATE' if is_new else 'REFRESH'} MATERIALIZED VIEW"
+    session.block.check_writable(tag)
+    name = session.names.new(statement.name) if is_new else session.names.relation(statement.name)
+    if statement.if_not_exists and name in session.permanent_dictionary.relation_names():
+        message = f'NOTICE: relation "{statement.name[-1]}" already exists, skipping'
+        session.notice(Notice(message, sqlstate.DUPLICATE_TABLE))
+        return tag, count
+
+    def change(transaction: Transaction) -> None:
+        nonlocal count
+        if statement.query is not None:
+            _execute(session, transaction, _definition(session, statement, statement.query))
+        count = _refresh(session, transaction, name, statement.with_data)
+
+    if statement.query is not None:
+        _plan(session, statement.query)
+    elif (view := session.permanent_dictionary.tables.get(name)) is not None and view.query is not None:
+        session.permanent_dictionary.access.require_owner(session.settings.current_user, ObjectKey("table", name))
+        session.lock_tables({view.id: EXCLUSIVE_LOCK if statement.concurrently else ACCESS_EXCLUSIVE_LOCK})
+        if statement.with_data:
+            _query_of(session, view)
+    session.perform(change)
+    return ("SELECT", count) if is_new and statement.with_data else (tag, -1)
+
+
+def _plan(session: CommandSession, query: str) -> PlannedStatement:
+    planned = session.plan_query(f"SELECT * FROM ({query}) AS materialized_view")
+    if any(map(is_temporary_name, (*planned.tables, *read_relations(query)))):
+        raise NotSupportedError("materialized views must not use temporary tables or views")
+    return planned
+
+
+def _definition(session: CommandSession, statement: Materialize, query: str) -> str:
+    """The DDL for the log, which has stored names and column types."""
+    columns = _plan(session, query).statement.columns or ()
+    if len(statement.columns) > len(columns):
+        raise ProgrammingError("too many column names were specified", sqlstate=sqlstate.SYNTAX_ERROR)
+    names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
+    types = (column.type and column.type.represented_as for column in columns)
+    parts = ", ".join(
+        f"{quote_name(name)} {kind and stored_type_sql(kind)}" for name, kind in zip(names, types, strict=True)
+    )
+    resolved, _ = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
+    (made,) = parse_ddl(resolved, session.dictionary.all_types)
+    assert isinstance(made, CreateView)
+    return f"CREATE MATERIALIZED VIEW {quote_name(session.names.new(statement.name))} ({parts}) AS {made.view.query}"
+
+
+def _execute(session: CommandSession, transaction: Transaction, text: str) -> None:
+    ddl = DdlText(text, parse_ddl(text, transaction.dictionary.all_types)[0]).executed_by(session.settings.current_user)
+    transaction.execute_ddl(ddl.statement, ddl.text)
+
+
+def _refresh(session: CommandSession, transaction: Transaction, name: str, with_data: bool) -> int:
+    require_materialized_view(transaction.dictionary, name)
+    store = transaction.table(name)
+    transaction.below.access.require_owner(session.settings.current_user, ObjectKey("table", name))
+    check_not_in_use(transaction, [name], "REFRESH MATERIALIZED VIEW")
+    transaction.check_tables([name])
+    rows = _query_rows(session, transaction, store.definition) if with_data else []
+    # Concurrent refreshes conflict on the rows that they delete. Without rows they must conflict on the table.
+    if rows and not transaction.count(store):
+        transaction.emptied |= transaction.committed_tables([store])
+    if store.definition.is_populated != with_data:
+        _execute(
+            session, transaction, f"ALTER MATERIALIZED VIEW {quote_name(name)} WITH {'' if with_data else 'NO '}DATA"
+        )
+        store = transaction.table(name)
+    try:
+        for key, _ in transaction.items(store):
+            transaction.delete(store, key)
+        transaction.end_statement()
+        if rows:
+            transaction.insert_many(store, rows)
+            transaction.end_statement()
+    except BaseException:
+        transaction.abort_statement()
+        raise
+    return len(rows)
+
+
+def _query_of(session: CommandSession, view: Table) -> PlannedStatement:
+    """Plan the query of a view, which takes its table locks."""
+    qualifying = Names(session.permanent_dictionary, session.names.path._replace(schemas=()))
+    return _plan(session, shown_text(view.query or "", qualifying))
+
+
+def _query_rows(session: CommandSession, transaction: Transaction, view: Table) -> list[tuple[Any, ...]]:
+    """Run the query as the view's owner, in a security-restricted operation."""
+    query = _query_of(session, view)
+    access = transaction.below.access
+    owner = access.acl(ObjectKey("table", view.name)).owner
+    for needed in query.statement.requirements:
+        access.require(needed.role or owner, needed.key, needed.privilege)
+    positions = column_positions([column.name for column in query.statement.columns or ()], view.column_names)
+    run = partial(session.run_nested, transaction, query, query.bind(None))
+    changing = transaction.changing
+    try:
+        transaction.changing += (view.name,)
+        rows = transaction.given_values.run_as(owner, run, restricted=True)
+    finally:
+        transaction.changing = changing
+    columns = list(zip(positions, view.column_types, strict=True))
+    found = [column.type for column in query.statement.columns or ()]
+    places = [at for at, t in columns if (source := found[at]) and is_padded(source) and not is_padded(t)]
+    return [tuple(t.coerce(row[at]) for at, t in columns) for row in unpadded_rows(rows, places)]

@@ -1,0 +1,167 @@
+"""The parts of DDL on routines and triggers that need the session: settings, checks of code, and notices.
+
+Only the origin of a statement runs them.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from exdbsql.commands.configuration.setting_definitions import find_setting
+from exdbsql.commands.configuration.settings import IDENTITY
+from exdbsql.commands.context import CommandSession
+from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.engine.query.binder.changes.triggers import bound_condition
+from exdbsql.engine.query.definitions.code_privileges import expression_requirements
+from exdbsql.engine.query.definitions.routine_resolution import check_defaults
+from exdbsql.engine.routines.compiler import validate_routine
+from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.stored_names import (
+    TEMPORARY_SCHEMA,
+    is_temporary_name,
+    schema_of,
+    split_name,
+    without_prefixes,
+)
+from exdbsql.schema.changes.routine_entries import current
+from exdbsql.schema.changes.routine_rules import completed
+from exdbsql.schema.changes.routine_uses import all_uses, described
+from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.model.access import ObjectKey, language_key
+from exdbsql.schema.model.ddl_statements import (
+    AlterRoutine,
+    AlterTable,
+    CreateIndex,
+    CreateRoutine,
+    CreateTrigger,
+    DdlStatement,
+    DropRoutine,
+    DropTrigger,
+    SettingChange,
+)
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.routine_lookup import matching, missing_type, written_name
+from exdbsql.schema.model.routine_types import shown_type, user_type_name
+from exdbsql.schema.model.routines import RoutineName
+from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.model.table_rules import index_expressions
+
+
+def with_session_settings(session: CommandSession, ddl: DdlText) -> DdlText:
+    """The statement with checked SET clauses, in which FROM CURRENT has its value."""
+    statement = ddl.statement
+    if not isinstance(statement, CreateRoutine | AlterRoutine) or not statement.settings:
+        return ddl
+    return DdlText(ddl.text, replace(statement, settings=tuple(_checked(session, one) for one in statement.settings)))
+
+
+def _checked(session: CommandSession, change: SettingChange) -> SettingChange:
+    name, value, from_current = change
+    if name is None:
+        return change
+    if name not in IDENTITY and find_setting(name).is_privileged:
+        session.require_superuser(f"set {name}")
+    if from_current:
+        return SettingChange(name, session.settings.get(name))
+    session.settings.copy().set(name, value)
+    return change
+
+
+def check_code(session: CommandSession, statement: DdlStatement, text: str) -> None:
+    """Raise the errors in the defaults and the body of a new routine, or in the condition of a new trigger.
+
+    The expressions of a new index or generated column need their privileges.
+    """
+    if isinstance(statement, CreateIndex | AlterTable):
+        _authorize_expressions(session.dictionary, statement)
+    elif isinstance(statement, CreateRoutine):
+        _check_routine(session, statement, text)
+    elif isinstance(statement, CreateTrigger) and statement.trigger.condition is not None:
+        made, name = session.dictionary, statement.relation
+        made.with_ddl(statement)
+        with _without_position():
+            bound_condition(made, made.tables.get(name) or made.views[name], statement.trigger.condition)
+
+
+def _authorize_expressions(before: Dictionary, statement: CreateIndex | AlterTable) -> None:
+    """The table's owner builds an index, and the current role computes a column."""
+    access = before.access
+    if not before.routines or len(access.roles) == 1:
+        return
+    name = statement.index.table if isinstance(statement, CreateIndex) else statement.name
+    made = before.preview(statement)
+    if (table := made.tables.get(name)) is None:
+        return
+    owner = access.acl(ObjectKey("table", name)).owner
+    indexes = [one for one in made.indexes_of(name) if before.indexes.get(one.name) != one]
+    columns = [one for one in table.columns if one not in before.tables[name].columns]
+    texts = [(owner, text) for index in indexes for text, _ in index_expressions(index)]
+    texts += [(statement.role, one.generated) for one in columns if one.generated is not None]
+    for role, text in texts:
+        with _without_position():
+            for needed in expression_requirements(made, table, text):
+                access.require(needed.role or role, needed.key, needed.privilege)
+
+
+def _check_routine(session: CommandSession, statement: CreateRoutine, text: str) -> None:
+    if statement.routine.aggregation is None:
+        language = language_key(session.names.path.database, statement.routine.language)
+        session.dictionary.access.require(statement.role, language, "USAGE")
+    made = session.dictionary.with_ddl(statement)
+    routine = current(made, completed(statement.routine, made))
+    assert routine is not None
+    for name in () if routine.is_temporary else filter(None, map(user_type_name, routine.types)):
+        if is_temporary_name(name):
+            message = f'the row type of temporary relation "{name}" in a permanent {routine.kind} is not supported'
+            raise NotSupportedError(message, hint=f"Create the {routine.kind} in the schema pg_temp.")
+    with _without_position():
+        check_defaults(routine, made)
+    is_checked = routine.body_form != "string" or session.settings.get("check_function_bodies") == "on"
+    if is_checked and routine.aggregation is None:
+        path, own = session.names.path, dict(routine.settings).get("search_path")
+        path = path if own is None else path._replace(schemas=split_identifiers(own, ","))
+        validate_routine(routine, Names(made, path), text)
+
+
+@contextmanager
+def _without_position() -> Iterator[None]:
+    """The positions of errors in canonical text mean nothing to the client."""
+    try:
+        yield
+    except Error as error:
+        error.position = error.statement = None
+        raise
+
+
+def routine_notices(statement: DdlStatement, before: Dictionary) -> Iterator[Notice]:
+    """The notices of a DROP that has succeeded: what was absent, and what has gone with the routines."""
+    if isinstance(statement, DropTrigger):
+        name = statement.relation
+        if name not in before.relation_names():
+            yield _skipped(f'relation "{name}"')
+        elif all(one.name != statement.name for one in before.triggers.get(name, ())):
+            yield _skipped(f'trigger "{statement.name}" for relation "{name}"')
+    if not isinstance(statement, DropRoutine):
+        return
+    yield from (_skipped(_absent(before, name)) for name in statement.names if not matching(before, name))
+    gone = [one for name in statement.names for one in matching(before, name)] if statement.cascade else []
+    uses = dict.fromkeys(described(before, use) for use in all_uses(before, gone) if use.owner not in gone)
+    lines = [without_prefixes(f"drop cascades to {use}") for use in uses]
+    if len(lines) > 1:
+        yield Notice(f"NOTICE: drop cascades to {len(lines)} other objects", detail="\n".join(lines))
+    elif lines:
+        yield Notice(f"NOTICE: {lines[0]}")
+
+
+def _absent(dictionary: Dictionary, name: RoutineName) -> str:
+    _, schema, _ = split_name(name.name)
+    if schema != TEMPORARY_SCHEMA and schema_of(name.name) not in dictionary.schemas:
+        return f'schema "{schema}"'
+    types = [one.type for one in name.arguments or () if one.mode != "out"]
+    if missing := next(filter(None, (missing_type(dictionary, one) for one in types)), None):
+        return f'type "{missing}"'
+    return f"{name.kind} {written_name(name.name)}({','.join(map(shown_type, types))})"
+
+
+def _skipped(what: str) -> Notice:
+    return Notice(without_prefixes(f"NOTICE: {what} does not exist, skipping"))

@@ -1,0 +1,96 @@
+"""The notices of DDL with IF EXISTS or IF NOT EXISTS, for each object that the statement leaves alone."""
+
+from collections.abc import Container, Iterable, Iterator, Sequence
+
+from exdbsql.commands.definitions.routine_ddl import routine_notices
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.stored_names import bare_name, without_prefixes
+from exdbsql.schema.model import ddl_actions as actions
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Table
+
+
+def skip_notices(statement: ddl.DdlStatement, before: Dictionary, after: Dictionary) -> Iterator[Notice]:
+    """The notices of a statement that has succeeded, given the session's definitions before and after it."""
+    yield from routine_notices(statement, before)
+    match statement:
+        case ddl.CreateTable(table=table, if_not_exists=True):
+            yield from _existing_relation(table.name, before)
+        case ddl.CreateIndex(index=index, if_not_exists=True):
+            yield from _existing_relation(index.name, before)
+        case ddl.CreateSequence(name=name, if_not_exists=True):
+            yield from _existing_relation(name, before)
+        case ddl.CreateSchema(name=name, if_not_exists=True) if name in before.schemas:
+            yield _exists(f'schema "{name}"', states.DUPLICATE_SCHEMA)
+        case ddl.CreateExtension(name=name, if_not_exists=True) if name in before.extensions:
+            yield _exists(f'extension "{bare_name(name)}"', states.DUPLICATE_OBJECT)
+        case ddl.DropExtension(names=names, if_exists=True):
+            yield from _absent("extension", names, before.extensions)
+        case ddl.AlterType(name=name, action=ddl.AddLabel(label=label, if_not_exists=True)):
+            if before.types.get(name) == after.types.get(name):
+                yield _exists(f'enum label "{label}"', states.DUPLICATE_OBJECT)
+        case ddl.AlterTable(name=name, actions=steps) if name in before.tables:
+            yield from _skipped_actions(steps, before.tables[name])
+        case (
+            ddl.AlterTable(name=name, if_exists=True)
+            | ddl.AlterIndex(name=name, if_exists=True)
+            | ddl.AlterSequence(name=name, if_exists=True)
+            | ddl.AlterView(name=name, if_exists=True)
+            | ddl.SetViewOptions(name=name, if_exists=True)
+            | ddl.SetSchema(name=name, if_exists=True)
+        ):
+            yield from _absent("relation", [name], before.relation_names())
+        case (
+            ddl.DropTable(names=names, if_exists=True)
+            | ddl.DropIndex(names=names, if_exists=True)
+            | ddl.DropSequence(names=names, if_exists=True)
+            | ddl.DropView(names=names, if_exists=True)
+        ):
+            yield from _absent(ddl.command_tag(statement).removeprefix("DROP ").lower(), names, before.relation_names())
+        case ddl.DropType(names=names, if_exists=True):
+            yield from _absent("type", names, before.types)
+        case ddl.DropSchema(names=names, if_exists=True):
+            yield from _absent("schema", names, before.schemas)
+        case ddl.CreateDatabase(ignored=options):
+            detail = "Every database uses UTF8 and sorts text by code point."
+            yield from (Notice(f"WARNING: {option} has no effect", detail=detail) for option in options)
+        case ddl.DropDatabase(name=name, if_exists=True):
+            yield from _absent("database", [name], before.databases)
+
+
+def _existing_relation(name: str, before: Dictionary) -> Iterator[Notice]:
+    if name in before.relation_names():
+        yield _exists(f'relation "{bare_name(name)}"', states.DUPLICATE_TABLE)
+
+
+def _skipped_actions(steps: Sequence[actions.AlterAction], table: Table) -> Iterator[Notice]:
+    """PostgreSQL runs the drops of a statement before its additions."""
+    columns, of_table = set(table.column_names), f'of relation "{bare_name(table.name)}"'
+    for step in steps:
+        match step:
+            case actions.DropColumn(name=name) if name in columns:
+                columns.remove(name)
+            case actions.DropColumn(name=name, if_exists=True):
+                yield _missing(f'column "{name}" {of_table}')
+            case actions.DropConstraint(name=name, if_exists=True):
+                if bare_name(name) not in map(bare_name, table.constraint_names):
+                    yield _missing(f'constraint "{bare_name(name)}" {of_table}')
+    for step in steps:
+        if isinstance(step, actions.AddColumn):
+            if step.column.name in columns:
+                yield _exists(f'column "{step.column.name}" {of_table}', states.DUPLICATE_COLUMN)
+            columns.add(step.column.name)
+
+
+def _absent(kind: str, names: Iterable[str], known: Container[str]) -> Iterator[Notice]:
+    return (_missing(f'{kind} "{bare_name(name)}"') for name in names if name not in known)
+
+
+def _missing(what: str) -> Notice:
+    return Notice(f"NOTICE: {what} does not exist, skipping")
+
+
+def _exists(what: str, sqlstate: str) -> Notice:
+    return Notice(without_prefixes(f"NOTICE: {what} already exists, skipping"), sqlstate)

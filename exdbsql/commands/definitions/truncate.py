@@ -1,0 +1,108 @@
+"""Executes TRUNCATE within a transaction.
+
+Rows are deleted individually, so visibility, rollback and replication are those of DELETE. Referencing tables must be
+listed too, or included by CASCADE.
+"""
+
+from functools import partial
+
+from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.commands.syntax.control import Truncate
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
+from exdbsql.engine.txn.constraints import changed_source_conflict
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.triggers.deferred import check_not_in_use
+from exdbsql.schema.base.identifiers import did_you_mean, quote_name
+from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.ddl_statements import AlterSequence
+from exdbsql.schema.model.sequences import SequenceOptions
+from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.sqlstate import UNDEFINED_TABLE, WRONG_OBJECT_TYPE
+
+
+def truncate(session: CommandSession, database: CommandDatabase, statement: Truncate) -> None:
+    """Delete all rows of the tables.
+
+    Raises:
+        ProgrammingError: 42P01, there is no such table.
+        NotSupportedError: another table refers to one of them, and CASCADE was not said (PostgreSQL's code, too).
+        ConflictError: another transaction has altered one of them since the snapshot.
+    """
+    tables = session.tables
+    stores: dict[TableStore, None] = {}
+    for name in statement.tables:
+        store = tables.get(name)
+        if store is None and name not in session.dictionary.relation_names():
+            hint = did_you_mean(name, tables)
+            raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
+        if store is None or store.definition.query is not None:
+            raise ProgrammingError(f'"{name}" is not a table', sqlstate=WRONG_OBJECT_TYPE)
+        stores[store] = None
+    _add_referring(stores, session, cascade=statement.cascade)
+    for store in stores:
+        session.require_privilege(store.definition, "TRUNCATE")
+    is_replicated = any(store.kind is TableKind.REPLICATED for store in stores)
+    if is_replicated and session.coordination.waits:
+        database.require_quorum()
+    locked = [store.definition.id for store in stores]
+    if statement.restart:
+        locked += [one.id for store in stores for one in session.dictionary.sequences_of(store.name)]
+    session.lock_tables(dict.fromkeys(locked, ACCESS_EXCLUSIVE_LOCK))
+    session.perform(partial(_empty, session, statement, [store.name for store in stores]), replicated=is_replicated)
+
+
+def _empty(session: CommandSession, statement: Truncate, names: list[str], transaction: Transaction) -> None:
+    check_not_in_use(transaction, names, "TRUNCATE")
+    stores = [transaction.table(name) for name in names]
+    transaction.check_tables(names)
+    if not session.block.autocommitting:  # alone, it may as well precede a concurrent insert
+        emptied = transaction.committed_tables(stores)
+        if transaction.has_writes and not (transaction.takes_locks or transaction.has_one_snapshot):
+            for store in emptied - transaction.emptied:  # an earlier statement may have copied its rows
+                if store.changed_at > transaction.first_snapshot:
+                    raise changed_source_conflict(store.name)
+        transaction.emptied |= emptied
+
+    def delete_rows() -> None:
+        with statement_triggers(transaction, [store.definition for store in stores], "TRUNCATE"):
+            for store in stores:
+                if keys := transaction.keys(store):
+                    transaction.delete_many(store, keys)
+            transaction.end_statement()
+            if statement.restart:
+                _restart(transaction, set(names), session.settings.current_user)
+
+    try:
+        session.coordination.run_ddl(transaction, delete_rows, "TRUNCATE")
+    except BaseException:
+        transaction.abort_statement()
+        raise
+
+
+def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, cascade: bool) -> None:
+    waiting = list(stores)
+    while waiting:
+        parent = waiting.pop()
+        for table, _ in session.dictionary.referencing(parent.name):
+            child = session.tables[table.name]
+            if child in stores:
+                continue
+            if not cascade:
+                raise NotSupportedError(
+                    "cannot truncate a table referenced in a foreign key constraint",
+                    hint=f'Truncate table "{child.name}" at the same time, or use TRUNCATE ... CASCADE.',
+                )
+            stores[child] = None
+            waiting.append(child)
+
+
+def _restart(transaction: Transaction, names: set[str], user: str) -> None:
+    dictionary = transaction.dictionary
+    for sequence in sorted((one for name in names for one in dictionary.sequences_of(name)), key=lambda one: one.name):
+        statement = AlterSequence(sequence.name, SequenceOptions(restart=True))
+        ddl = DdlText(f"ALTER SEQUENCE {quote_name(sequence.name)} RESTART", statement)
+        ddl = ddl.executed_by(user)
+        transaction.execute_ddl(ddl.statement, ddl.text)

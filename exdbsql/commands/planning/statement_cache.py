@@ -1,0 +1,573 @@
+"""Caches parsed and planned statements by SQL text.
+
+All sessions of a database share one cache. The key is the exact text, because applications repeat a few statements. The
+planner has a second cache for statements that differ only in literals. An entry belongs to one dictionary. After
+DDL it is made anew from the planner's statement, which is planned again only if its own objects have changed.
+A `CacheBudget` bounds the bytes of both caches.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
+from sys import getsizeof
+from typing import Any, Final
+from weakref import WeakValueDictionary
+
+from exdbsql.commands.definitions.roles import AccessText
+from exdbsql.commands.planning.binding import fast_binder
+from exdbsql.commands.planning.cache_budget import CacheBudget
+from exdbsql.commands.planning.executemany import run_inserts
+from exdbsql.commands.planning.procedures import plan_do, with_procedure
+from exdbsql.commands.planning.slice_bounds import with_explicit_bounds
+from exdbsql.commands.syntax.catalog_update_syntax import read_catalog_update
+from exdbsql.commands.syntax.control import Control, Release, RollbackTo, SetSavepoint, parse_control
+from exdbsql.commands.syntax.select_into import read_select_into
+from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
+from exdbsql.common.statement_arguments import check_text
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.generated_code import define
+from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
+from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS, LOGS, WriteFastPath
+from exdbsql.engine.query.definitions.date_literals import with_iso_dates
+from exdbsql.engine.query.functions.reals import with_shortest_reals
+from exdbsql.engine.query.functions.user_functions import UserFunctions
+from exdbsql.engine.query.prepare import Bound, Planner
+from exdbsql.engine.query.semantics.context import ASSIGN
+from exdbsql.engine.query.semantics.parameter_types import (
+    NeedsTypedPlan,
+    ParameterTypes,
+    deciding_classes,
+    own_type,
+    rejects_floats,
+    wanted_types,
+)
+from exdbsql.engine.query.semantics.parameters import Converter, in_order
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.monitoring.statements import NO_USAGE
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.statements import first_keywords
+from exdbsql.schema.ddl.access import as_role
+from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
+from exdbsql.schema.ddl.resolution import resolved_ddl
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
+from exdbsql.schema.model.dictionary import Dictionary, TableKind
+from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
+from exdbsql.schema.syntax.parse import Placeholders
+from exdbsql.schema.values.adaptation import adapt
+from exdbsql.schema.values.date_style import DEFAULT, DateStyle
+
+LIMIT: Final = 1000
+"""Texts that are kept. At the limit the cache starts anew: simple, and no slower on average for programs below it."""
+
+_TYPE_ERRORS: Final = frozenset(
+    {states.UNDEFINED_FUNCTION, states.DATATYPE_MISMATCH, states.WRONG_OBJECT_TYPE, "42725"}
+)
+_SAVEPOINTS: Final = (SetSavepoint, Release, RollbackTo)
+_IDLE_PATHS: Final = 256
+"""Search paths whose plans are kept while no session uses them."""
+_ENTRY_BYTES: Final = 1000
+_LITERAL_BYTES: Final = 64
+SMALL_BATCH: Final = 8
+_TYPED_PLANS: Final = 64
+"""Typed plans that are kept for one text."""
+
+
+class DefinitionsChanged(Exception):
+    """A statement has had no effect and must be planned again, because DDL was committed after it was planned."""
+
+
+class PlannedStatement:
+    """A planned statement with the attributes that execution needs.
+
+    Attributes:
+        statement: the planner's.
+        dictionary: the dictionary for which it is valid; it is stale once the engine has another.
+        run: the compiled statement, called with a transaction and its values.
+        bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
+        read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
+        short: the short forms of a change by their steps. Each is compiled on first use.
+        table_locks: the weak locks that it takes.
+        converters, by_operands: see :class:`~exdbsql.engine.query.codegen.inline_binding.Binding`.
+        with_floats: by parameter classes, the typed plans for floats that this plan never accepts.
+        literals: what the fast paths want to know of the text.
+        usage: its statistics. The texts that differ only in literals pass them on through `shared_usage`.
+        shape: kind and columns.
+        is_short: whether it surely ends soon and waits for nothing; see :mod:`exdbsql.engine.query.short_statements`.
+        gives_rows: whether `run` gives rows rather than a count.
+        writes: whether it may change rows, if only through routines.
+        changes_rows: whether it changes or locks rows itself.
+        locks_rows: whether it runs first and locks afterwards. CALL and DO leave that to their statements.
+        tables: names of the tables that it touches.
+        uses_replicated: whether it touches a replicated table.
+        writes_replicated: whether it changes one.
+        may_run_singly: whether a batch equals separate statements, because no row can reference a later one.
+        writes_temporary: whether it changes a temporary table.
+    """
+
+    __slots__ = (
+        "_bound",
+        "_call",
+        "_lazy_bulk",
+        "_lazy_read",
+        "_typed",
+        "bind",
+        "by_operands",
+        "changes_rows",
+        "converters",
+        "dictionary",
+        "gives_rows",
+        "is_short",
+        "literals",
+        "locks_rows",
+        "may_run_singly",
+        "read",
+        "run",
+        "shape",
+        "shared_usage",
+        "short",
+        "statement",
+        "table_locks",
+        "tables",
+        "usage",
+        "uses_replicated",
+        "with_floats",
+        "writes",
+        "writes_replicated",
+        "writes_temporary",
+    )
+
+    def __init__(self, bound: Bound, *, typed: bool = False) -> None:
+        statement = with_procedure(bound).statement
+        dictionary = bound.dictionary
+        columns = statement.columns
+        self.statement = statement
+        self.dictionary = dictionary
+        self.usage, self.shared_usage = NO_USAGE, [NO_USAGE]
+        self._bound = bound
+        self._typed: dict[ParameterTypes | tuple[type, ...], PlannedStatement] = {}
+        self.with_floats: dict[tuple[type, ...] | None, PlannedStatement] = {}
+        self.by_operands: dict[tuple[type, ...], Any] = {}
+        converters = statement.converters if typed else statement.generic_converters
+        self.converters: Sequence[Converter] = [convert or adapt for convert in converters]
+        self.bind = fast_binder(bound, converters)
+        self.literals = bound.literals
+        self.read: ReadFastPath | None = self._first_read if columns is not None and not statement.writes else None
+        self._lazy_read = statement.read
+        self.short: list[WriteFastPath | None] = [*(_UNCOMPILED if statement.writes else [None] * len(_UNCOMPILED))]
+        self.table_locks = statement.table_locks.get() or frozenset()
+        self._lazy_bulk = statement.bulk
+        self.is_short = statement.is_short.get() is True
+        self._call: Callable[[Any, tuple[Any, ...]], Any] = statement.call
+        self.run: Callable[[Transaction, tuple[Any, ...]], Any] = statement.call
+        if columns is not None:
+            self.run = with_shortest_reals(self.run, [column.type for column in columns])
+        self.shape = Shape(statement.kind.upper(), None if columns is None else tuple(map(_column_info, columns)))
+        self.gives_rows = columns is not None
+        self.writes = statement.writes
+        self.tables = frozenset(statement.tables)
+        self.uses_replicated = TableKind.REPLICATED in statement.kinds
+        written = statement.written_table
+        self.changes_rows = written is not None
+        self.locks_rows = statement.writes and statement.kind not in ("call", "do")
+        self.may_run_singly = written is not None and all(
+            key.parent != written for key in dictionary.tables[written].foreign_keys
+        )
+        self.writes_temporary = written is not None and dictionary.tables[written].is_temporary
+        self.writes_replicated = written is not None and dictionary.tables[written].kind is TableKind.REPLICATED
+
+    def with_literals(self, bound: Bound) -> "PlannedStatement":
+        """The same for another text, which differs in its literals alone."""
+        other = PlannedStatement.__new__(PlannedStatement)
+        _copy_slots(self, other)
+        other._bound, other._typed, other.with_floats, other.by_operands = bound, {}, {}, {}
+        other.bind = fast_binder(bound, bound.statement.generic_converters)
+        other.literals = bound.literals
+        other.usage = self.shared_usage[0]
+        other.read = None if self.read is None else self._lazy_read.get()
+        return other
+
+    def typed_for(self, parameters: Parameters) -> "PlannedStatement":
+        """The typed plan for parameters that this generic plan does not serve."""
+        classes = deciding_classes(parameters)
+        if classes and (planned := self._typed.get(classes)) is not None:
+            return planned
+        types = self._types_of(parameters)
+        planned = self._typed.get(types)
+        if planned is None:
+            planned = PlannedStatement(self._bound.typed(types), typed=True)
+            _remember(self._typed, types, planned, _TYPED_PLANS)
+        if classes:
+            _remember(self._typed, classes, planned, _TYPED_PLANS)
+            if any(
+                kind is float and rejects_floats(slot) for kind, slot in zip(classes, self.statement.slots, strict=True)
+            ):
+                _remember(self.with_floats, classes, planned, _TYPED_PLANS)
+        return planned
+
+    def for_floats(self, parameters: Parameters) -> "PlannedStatement":
+        """The plan in `with_floats` for these parameters, or this one. It saves a failed attempt to bind them."""
+        planned = self.with_floats.get(deciding_classes(parameters), self)
+        return planned if planned.dictionary is self.dictionary else self
+
+    def find_typed(self, operands: tuple[type, ...], parameters: Parameters) -> "PlannedStatement | None":
+        """Return the existing typed plan for the parameters and add it to `by_operands`, or return None."""
+        planned = self._typed.get(self._types_of(parameters))
+        if planned is None or planned.dictionary is not self.dictionary:
+            return None
+        if planned.shape.columns != self.shape.columns:  # a fast path returns the shape of the generic plan
+            return None
+        _remember(self.by_operands, operands, planned, _TYPED_PLANS)
+        return planned
+
+    def _types_of(self, parameters: Parameters) -> ParameterTypes:
+        return wanted_types(self.statement.slots, in_order(self.statement.parameters, parameters))
+
+    def stays_short(self, parameters: Parameters) -> bool:
+        """Whether a short statement is also short with these parameters: their typed plan may use no index."""
+        try:
+            self.bind(parameters)
+        except NeedsTypedPlan:
+            planned = self._typed.get(self._types_of(parameters))
+            return planned is not None and planned.is_short
+        except Exception:  # noqa: BLE001  # running the statement reports it
+            return True
+        return True
+
+    def _first_read(self, literals: tuple[Any, ...], parameters: Any, snapshot: int, own: Any) -> list[Row] | None:
+        """Stands in the place of the fast path until a text comes again: then it is worth compiling."""
+        self.read = self._lazy_read.get()
+        return None if self.read is None else self.read(literals, parameters, snapshot, own)
+
+    @property
+    def read_tables(self) -> frozenset[str]:
+        """`tables` without those into which the statement only inserts."""
+        needed = self.statement.requirements
+        inserted = {one.key.name for one in needed if one.privilege == "INSERT"}
+        return self.tables - inserted.difference(one.key.name for one in needed if one.privilege != "INSERT")
+
+    def run_many(self, transaction: Transaction, rows: Sequence[Any]) -> int:
+        """Run it for each row of parameters; how many rows changed."""
+        # After an error, only a savepoint could let the transaction continue with a part of the rows.
+        may_buffer = (
+            transaction.is_plain
+            and not (transaction.has_savepoints or transaction.is_read_only)
+            and type(rows) in (list, tuple)
+        )
+        bulk = None if may_buffer and len(rows) <= SMALL_BATCH else self._lazy_bulk.get()
+        count = None if bulk is None else bulk.run(transaction, self.literals, rows)
+        if count is not None:
+            return count
+        if not may_buffer:
+            return self._run_each(transaction, rows)
+        count = 0
+        try:
+            for done, row in enumerate(rows):
+                changed = (buffer := self.short[0]) and buffer(self, row, transaction)
+                if changed is None:
+                    return count + self._run_each(transaction, rows[done:])
+                count += changed
+        finally:
+            transaction.given_values.former = {}
+        return count
+
+    def _run_each(self, transaction: Transaction, rows: Sequence[Any]) -> int:
+        """Run the general form for each row of parameters."""
+        if self.shape.kind == "INSERT" and self._serves(rows):
+            count = run_inserts(self._call, transaction, map(self.bind, rows))
+            if count is not None:
+                return count
+        count = 0
+        for row in rows:
+            try:
+                planned, values = self, self.bind(row)
+            except NeedsTypedPlan:
+                planned = self.typed_for(row)
+                values = planned.bind(row)
+            count += planned.run(transaction, values)
+        return count
+
+    def _serves(self, rows: Sequence[Any]) -> bool:
+        """Whether no row of parameters needs a typed plan."""
+        if any(slot.mode != ASSIGN for slot in self.statement.slots):
+            try:
+                for row in rows:
+                    self.bind(row)
+            except NeedsTypedPlan:
+                return False
+        return True
+
+
+_copy_slots: Final = define(
+    "copy", ["def copy(old, new):", *(f"    new.{name} = old.{name}" for name in PlannedStatement.__slots__)], {}
+)
+"""Generated, because a loop over `setattr` takes longer than a small statement."""
+
+
+def _compile_short(steps: int, planned: Any, parameters: Parameters, last: object) -> Any:
+    short = planned.short[steps] = planned.statement.short(steps)
+    return short and short(planned, parameters, last)
+
+
+_UNCOMPILED: Final = [partial(_compile_short, steps) for steps in range(1 + (COMMITS | LOCKS | LOGS))]
+
+
+def _column_info(column: Any) -> ColumnInfo:
+    kind = column.type
+    if kind is None:
+        return ColumnInfo(column.name, "text")
+    name = kind.represented_as.name if kind.fields is None else f"{kind.name} {kind.fields}"
+    return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, sql_type=kind, origin=column.origin)
+
+
+@dataclass(frozen=True, slots=True)
+class DdlText:
+    """A statement that changes the dictionary, and the text that replicates it."""
+
+    text: str
+    statement: DdlStatement
+
+    @property
+    def tag(self) -> str:
+        """PostgreSQL's command tag."""
+        return command_tag(self.statement)
+
+    def executed_by(self, role: str) -> "DdlText":
+        """The statement with the role that executes it."""
+        return self if role == SUPERUSER else DdlText(as_role(role, self.text), replace(self.statement, role=role))
+
+
+class StatementCache:
+    """The statement cache of one catalog. It is thread-safe because each step is one atomic dict operation."""
+
+    def __init__(
+        self,
+        catalog: Catalog,
+        budget: CacheBudget,
+        user_functions: UserFunctions | None = None,
+        path: SearchPath = DEFAULT_PATH,
+    ) -> None:
+        self.path, self._budget = path, budget
+        self._other_paths: dict[tuple[SearchPath, DateStyle], StatementCache] = {}
+        self._in_use: WeakValueDictionary[tuple[SearchPath, DateStyle], StatementCache] = WeakValueDictionary()
+        self._catalog = catalog
+        self.user_functions = user_functions or UserFunctions()
+        self._planner = Planner(catalog, self.user_functions, path)
+        self._planner.make_room = budget.add_plan
+        self.planned: dict[str, PlannedStatement] = {}
+        self._authorized: dict[object, dict[str, PlannedStatement]] = {}
+        self._last_found: tuple[str, PlannedStatement] | None = None
+        self._once: dict[int, bool] = {}
+        self._bases: dict[int, PlannedStatement] = {}
+        self._only_typed: dict[str, Placeholders] = {}
+        self._controls: dict[str, Control] = {}
+        self._dictionary = catalog.dictionary
+        budget.register(self)
+
+    def prepare(
+        self, sql: str, *, keep: bool = True, parameters: Parameters = None
+    ) -> PlannedStatement | Control | DdlText:
+        """Look the text up, or read and plan it.
+
+        Args:
+            sql: the statement's text.
+            keep: whether a planned statement goes into the cache.
+            parameters: the values, for a statement such as ``SELECT ? + ?`` that has no generic plan.
+
+        Raises:
+            ProgrammingError: syntax, unknown names, an empty statement.
+            InterfaceError: not a text.
+            NotSupportedError: something that exdbsql does not have; names it.
+        """
+        control = self._controls.get(sql)
+        if control is not None:
+            return control
+        planned = self.planned.get(sql)
+        if planned is not None and planned.dictionary is self._catalog.dictionary:
+            return planned
+        check_text(sql)
+        sql = with_explicit_bounds(sql, parameters)
+        known = self.of_known_shape(sql) if keep else None
+        if known is not None:
+            return known
+        control = parse_control(sql)
+        if control is not None:
+            if isinstance(control, _SAVEPOINTS) and not self._has_come_before(sql):  # ORMs number their savepoints
+                return control
+            if not isinstance(control, AccessText):  # which may contain a password
+                self._keep(self._controls, sql, control)
+            return control
+        words = first_keywords(sql)
+        if is_ddl(words):
+            return _read_ddl(sql, self._catalog.dictionary, self.path)
+        if self._catalog.dictionary is not self._dictionary:
+            self.forget()
+        if words[:1] == ("DO",):
+            return PlannedStatement(plan_do(self._planner, sql))
+        parameters = adapt(parameters)  # an array has no truth value
+        if parameters and sql in self._only_typed:
+            return self._typed_plan(sql, self._only_typed[sql], parameters)
+        try:
+            planned = self._of(self._planner.prepare(sql))
+        except ProgrammingError as error:
+            if (control := read_refused(sql, error)) is not None:
+                return control
+            if not parameters or error.sqlstate not in _TYPE_ERRORS:
+                raise
+            placeholders = self._planner.placeholders(sql)
+            planned = self._typed_plan(sql, placeholders, parameters)
+            self._keep(self._only_typed, sql, placeholders)
+            return planned
+        if keep:
+            self._keep(self.planned, sql, planned, len(planned.literals))
+        return planned
+
+    @property
+    def planner(self) -> Planner:
+        """Plans the statements of routines, which keep their plans themselves."""
+        return self._planner
+
+    def _keep(self, cache: dict[str, Any], sql: str, entry: object, literals: int = 0) -> None:
+        self._budget.add_text(_ENTRY_BYTES + 2 * getsizeof(sql) + _LITERAL_BYTES * literals)
+        _remember(cache, sql, entry)
+
+    def for_catalog(self, catalog: Catalog, path: SearchPath) -> "StatementCache":
+        """A new cache within the same budget."""
+        return StatementCache(catalog, self._budget, self.user_functions, path)
+
+    def for_path(self, path: SearchPath, style: DateStyle = DEFAULT) -> "StatementCache":
+        """The cache that the sessions with a search path and a DateStyle, which includes the time zone, share."""
+        if path == self.path and (style is DEFAULT or style == DEFAULT):
+            return self
+        found = self._in_use.get(key := (path, style))
+        if found is None:
+            found = self._in_use.setdefault(key, self.for_catalog(self._catalog, path))
+        _remember(self._other_paths, key, found, _IDLE_PATHS)
+        return found
+
+    def authorized(self, identity: object) -> dict[str, PlannedStatement]:
+        """The entries of `planned` that sessions with this identity have been allowed to run."""
+        return self._authorized.setdefault(identity, {})
+
+    def note_authorized(self, identity: object, sql: str, planned: PlannedStatement) -> None:
+        """Add an entry to `authorized` if the statement is cached."""
+        if self.planned.get(sql) is planned:
+            _remember(self.authorized(identity), sql, planned)
+
+    def _typed_plan(self, sql: str, placeholders: Placeholders, parameters: Parameters) -> PlannedStatement:
+        types = tuple(map(own_type, in_order(placeholders, parameters)))
+        return self._of(self._planner.prepare(sql, types))
+
+    def find_shape(self, sql: str) -> PlannedStatement | None:
+        """Bind the literals of a text to an existing plan. Repeating the last call costs nothing."""
+        last, dictionary = self._last_found, self._catalog.dictionary
+        if last is not None and last[0] is sql and last[1].dictionary is dictionary:
+            return last[1]
+        if dictionary is not self._dictionary:
+            self.forget()
+        bound = self._planner.find(sql)
+        if bound is None:
+            return None
+        planned = self._of(bound)
+        self._last_found = sql, planned
+        return planned
+
+    def of_known_shape(self, sql: str) -> PlannedStatement | None:
+        """`find_shape` for a text that is about to run.
+
+        New texts come by the thousand, each once, and must not push out those that come again. A text is therefore
+        kept when it has come twice.
+        """
+        planned = self.find_shape(sql)
+        if planned is not None and self._has_come_before(sql):
+            self._keep(self.planned, sql, planned, len(planned.literals))
+        return planned
+
+    def _has_come_before(self, sql: str) -> bool:
+        """Note a text, and return whether this is its second time."""
+        once, key = self._once, hash(sql)
+        if once.pop(key, False):
+            return True
+        if len(once) >= LIMIT:
+            once.clear()
+        once[key] = True
+        return False
+
+    def _of(self, bound: Bound) -> PlannedStatement:
+        base = self._bases.get(id(bound.statement))
+        if base is None or base._bound.statement is not bound.statement or base.dictionary is not bound.dictionary:
+            planned = PlannedStatement(bound)
+            if (sample := bound.statement.sample) is not None:
+                planned.shared_usage = self._of(bound._replace(statement=sample)).shared_usage
+            _remember(self._bases, id(bound.statement), planned)
+            return planned
+        return base.with_literals(bound)
+
+    def forget_plans(self) -> None:
+        """Discard the plans of all search paths."""
+        for cache in self._of_all_paths():
+            cache.evict_plans()
+
+    def evict_plans(self) -> None:
+        """Discard the plans of this search path, and the caches of unused paths."""
+        self._other_paths.clear()
+        self._planner.forget()
+        self._clear_texts()
+        self._bases.clear()
+
+    def evict_texts(self) -> None:
+        """Discard the texts of this search path. Their plans stay."""
+        self._controls.clear()
+        self._clear_texts()
+
+    def forget(self) -> None:
+        """After DDL, release the statements that hold dropped tables."""
+        for cache in self._of_all_paths():
+            cache._planner.release_dropped()
+            cache._clear()
+
+    def _of_all_paths(self) -> list["StatementCache"]:
+        return [self, *filter(None, (reference() for reference in self._in_use.valuerefs()))]
+
+    def _clear(self) -> None:
+        self._dictionary = self._catalog.dictionary
+        self._clear_texts()
+        self._bases.clear()
+
+    def _clear_texts(self) -> None:
+        self.planned.clear()
+        for authorized in list(self._authorized.values()):
+            authorized.clear()
+        self._once.clear()
+        self._only_typed.clear()
+        self._last_found = None
+
+
+def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = None) -> None:
+    if len(cache) >= (limit or LIMIT):
+        cache.clear()
+    cache[key] = entry
+
+
+def read_refused(sql: str, error: ProgrammingError) -> Control | None:
+    """The utility statement behind a text that the binder refused. Other statements thus need no test for these."""
+    if error.sqlstate == states.SYNTAX_ERROR:
+        return read_select_into(sql)
+    return read_catalog_update(sql) if error.sqlstate == states.UNDEFINED_TABLE else None
+
+
+def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
+    resolved, statement = resolved_ddl(sql, Names(dictionary, path))
+    sql = with_iso_dates(resolved, dictionary)
+    if statement is not None and sql == resolved:
+        return DdlText(sql, statement)
+    statements: Sequence[DdlStatement] = parse_ddl(sql, dictionary.all_types)
+    if len(statements) != 1:
+        raise ProgrammingError(
+            "more than one statement",
+            sqlstate=states.SYNTAX_ERROR,
+            hint="execute each statement separately",
+            statement=sql,
+        )
+    return DdlText(sql, statements[0])

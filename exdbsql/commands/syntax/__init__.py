@@ -1,0 +1,4 @@
+"""Parses utility statements and resolves their names.
+
+This package may import what `commands` may import.
+"""

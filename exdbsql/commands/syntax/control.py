@@ -1,0 +1,693 @@
+"""Parses the utility statements that a session executes without the planner.
+
+Transaction control follows https://www.postgresql.org/docs/current/sql-begin.html and the related pages::
+
+    BEGIN [WORK | TRANSACTION] [mode, …]     START TRANSACTION [mode, …]
+    COMMIT | END [WORK | TRANSACTION] [AND [NO] CHAIN]         ROLLBACK | ABORT, the same
+    SAVEPOINT name    ROLLBACK [WORK | TRANSACTION] TO [SAVEPOINT] name    RELEASE [SAVEPOINT] name
+    SET CONSTRAINTS {ALL | name, …} {DEFERRED | IMMEDIATE}
+    SET TRANSACTION mode, …                  SET SESSION CHARACTERISTICS AS TRANSACTION mode, …
+    SET TRANSACTION SNAPSHOT 'identifier'
+    SET [SESSION | LOCAL] name {TO | =} value        RESET {name | ALL}        SHOW name…
+    DISCARD {ALL | PLANS | SEQUENCES | TEMP}
+    DECLARE, FETCH, MOVE, CLOSE              :mod:`exdbsql.commands.declared_cursors`
+    CREATE [kind | TEMP] TABLE [IF NOT EXISTS] t [(name, …)] AS query [WITH [NO] DATA]
+    TRUNCATE [TABLE] t, … [RESTART IDENTITY] [CASCADE]
+    PREPARE name [(type, …)] AS statement    EXECUTE name [(value, …)]    DEALLOCATE {name | ALL}
+    COPY …                                   :mod:`exdbsql.commands.copy.statement`
+    SCATTER [TABLE] {x, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
+    GATHER  [TABLE] {x, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
+    CREATE ROLE, GRANT, OWNER TO, …          :mod:`exdbsql.commands.definitions.roles`
+    LOCK [TABLE] name, … [IN … MODE] [NOWAIT]
+    LISTEN channel | UNLISTEN {channel | *} | NOTIFY channel [, payload]
+    VACUUM, ANALYZE, REINDEX                 :mod:`exdbsql.commands.no_effect`
+    ALTER CLUSTER …                          :mod:`exdbsql.commands.cluster_statements`
+
+A mode is ``ISOLATION LEVEL …``, ``READ ONLY``, ``READ WRITE`` or ``[NOT] DEFERRABLE``. DEFERRABLE has no effect,
+because a serializable READ ONLY transaction cannot fail on any snapshot. The grammar needs one token of lookahead. All
+other statements go to the SQL parser. Two-phase commit is rejected as unsupported.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any
+
+from exdbsql.commands.cluster_statements import AlterCluster, read_alter_cluster
+from exdbsql.commands.copy.statement import Copy, read_copy
+from exdbsql.commands.declared_cursors import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
+from exdbsql.commands.definitions.roles import AccessText, access_text
+from exdbsql.commands.no_effect import (
+    NoEffect,
+    read_analyze,
+    read_reindex,
+    read_vacuum,
+)
+from exdbsql.commands.prepared import Deallocate, Execute, Prepare, read_deallocate, read_execute, read_prepare
+from exdbsql.commands.syntax.materialized_view_syntax import Materialize, read_create_materialized, read_refresh
+from exdbsql.common.result import Parameters
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.identifiers import quote_names
+from exdbsql.schema.base.isolation_levels import REPEATABLE_READ, SERIALIZABLE
+from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
+from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
+from exdbsql.schema.ddl.storage import accept_tablespace
+from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.table import OnCommit
+from exdbsql.schema.types.sql_types import INTERVAL
+from exdbsql.schema.types.token_reader import TokenReader
+
+
+@dataclass(frozen=True, slots=True)
+class Modes:
+    """The transaction modes that a statement specifies. None means unspecified."""
+
+    isolation: str | None = None
+    read_only: bool | None = None
+    deferrable: bool | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Begin:
+    """BEGIN, START TRANSACTION."""
+
+    modes: Modes
+    tag: str = "BEGIN"
+
+
+@dataclass(frozen=True, slots=True)
+class Commit:
+    """COMMIT, END; with `chain`, another transaction with the same modes begins at once."""
+
+    chain: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Rollback:
+    """ROLLBACK, ABORT; `chain` as for :class:`Commit`."""
+
+    chain: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class SetSavepoint:
+    """SAVEPOINT."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class RollbackTo:
+    """ROLLBACK TO SAVEPOINT."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """RELEASE SAVEPOINT."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class SetModes:
+    """SET TRANSACTION, or the session's default for later ones."""
+
+    modes: Modes
+    for_session: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SetSnapshot:
+    """SET TRANSACTION SNAPSHOT."""
+
+    identifier: str
+
+
+@dataclass(frozen=True, slots=True)
+class SetVariable:
+    """SET name TO value; a value of None is DEFAULT. `local`: until the end of the transaction. Name "all": RESET ALL."""
+
+    name: str
+    value: str | None
+    local: bool = False
+    tag: str = "SET"
+    from_current: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Discard:
+    """DISCARD: "all", "plans", "sequences" or "temp"."""
+
+    what: str
+
+
+@dataclass(frozen=True, slots=True)
+class SetConstraints:
+    """SET CONSTRAINTS; `names` of None means ALL."""
+
+    names: tuple[str, ...] | None
+    deferred: bool
+    parts: tuple[tuple[str, ...], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Truncate:
+    """TRUNCATE, with its RESTART IDENTITY and CASCADE options."""
+
+    tables: tuple[str, ...]
+    restart: bool
+    cascade: bool
+    parts: tuple[tuple[str, ...], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class CreateTableAs:
+    """CREATE TABLE AS.
+
+    Attributes:
+        kind: LOCAL, DISTRIBUTED or REPLICATED, or "".
+        on_commit: of a temporary table.
+        name: of the table.
+        columns: names that were given to its columns, or ().
+        if_not_exists: whether an existing table is left alone.
+        query: text of the query.
+        with_data: whether its rows are stored.
+        parts: the name as it was written.
+        parameters: the values of the query's placeholders in one execution.
+        planned: in a routine, the plan of the query. `parameters` are then the values of its variables.
+    """
+
+    kind: str
+    name: str
+    columns: tuple[str, ...]
+    if_not_exists: bool
+    query: str
+    with_data: bool
+    on_commit: OnCommit | None
+    parts: tuple[str, ...]
+    parameters: Parameters = field(default=None, repr=False)
+    planned: Any = field(default=None, repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Show:
+    """SHOW; the words in lower case, quoted names as they are. `position` is the first word's in `text`."""
+
+    words: tuple[str, ...]
+    position: int
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Exchange:
+    """SCATTER (`push`) or GATHER; None means all. `keep` is "source" or "target", or None: refuse conflicts."""
+
+    push: bool
+    tables: tuple[str, ...] | None
+    nodes: tuple[int, ...] | None
+    keep: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class LockTables:
+    """LOCK TABLE. Each table has its name and the text that spells it."""
+
+    tables: tuple[tuple[str, str], ...]
+    mode: int
+    waits: bool
+    parts: tuple[tuple[str, ...], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Listen:
+    """LISTEN or UNLISTEN. An empty channel means all."""
+
+    channel: str
+    listens: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Notify:
+    """NOTIFY."""
+
+    channel: str
+    payload: str
+
+
+@dataclass(frozen=True, slots=True)
+class InvalidateConstraints:
+    """``UPDATE pg_constraint SET convalidated = false``. `query` selects the OIDs of the constraints."""
+
+    query: str
+
+
+Control = (
+    Begin
+    | Commit
+    | Rollback
+    | SetSavepoint
+    | RollbackTo
+    | Release
+    | CreateTableAs
+    | Materialize
+    | SetConstraints
+    | InvalidateConstraints
+    | Truncate
+    | LockTables
+    | Listen
+    | Notify
+    | Copy
+    | Prepare
+    | Execute
+    | Deallocate
+    | SetModes
+    | SetSnapshot
+    | SetVariable
+    | Discard
+    | Declare
+    | Fetch
+    | Close
+    | Show
+    | Exchange
+    | AlterCluster
+    | NoEffect
+    | AccessText
+)
+
+
+def _one_of(reader: TokenReader, *words: str) -> str:
+    token = reader.accept_one_of(*words)
+    if token is None:
+        raise reader.syntax_error(expected=" or ".join(words).upper())
+    return token.value
+
+
+def _modes(reader: TokenReader) -> Modes:
+    isolation: str | None = None
+    read_only: bool | None = None
+    deferrable: bool | None = None
+    while reader.peek() is not None:
+        if reader.accept("isolation"):
+            reader.expect("level")
+            isolation = _level(reader)
+        elif reader.accept("read"):
+            read_only = _one_of(reader, "only", "write") == "only"
+        elif reader.accept("deferrable"):
+            deferrable = True
+        elif reader.accept("not", "deferrable"):
+            deferrable = False
+        else:
+            raise reader.syntax_error(expected="ISOLATION LEVEL, READ ONLY, READ WRITE or DEFERRABLE")
+        reader.accept_symbol(",")
+    return Modes(isolation, read_only, deferrable)
+
+
+def _level(reader: TokenReader) -> str:
+    if reader.accept("serializable"):
+        return SERIALIZABLE
+    if reader.accept("repeatable"):
+        reader.expect("read")
+        return REPEATABLE_READ
+    reader.expect("read")
+    return "read " + _one_of(reader, "committed", "uncommitted")
+
+
+def _begin(reader: TokenReader) -> Control:
+    reader.accept_one_of("work", "transaction")
+    return Begin(_modes(reader))
+
+
+def _start(reader: TokenReader) -> Control:
+    reader.expect("transaction")
+    return Begin(_modes(reader), "START TRANSACTION")
+
+
+def _end_options(reader: TokenReader) -> bool:
+    """Consumes what may follow COMMIT and ROLLBACK; whether AND CHAIN does."""
+    reader.accept_one_of("work", "transaction")
+    if reader.next_is("prepared"):
+        raise reader.not_supported("two-phase commit")
+    return not reader.accept("and", "no", "chain") and reader.accept("and", "chain")
+
+
+def _commit(reader: TokenReader) -> Control:
+    return Commit(_end_options(reader))
+
+
+def _rollback(reader: TokenReader) -> Control:
+    chain = _end_options(reader)
+    if not chain and reader.accept("to"):
+        reader.accept("savepoint")
+        return RollbackTo(reader.name("the name of a savepoint"))
+    return Rollback(chain)
+
+
+def _savepoint(reader: TokenReader) -> Control:
+    return SetSavepoint(reader.name("the name of a savepoint"))
+
+
+def _release(reader: TokenReader) -> Control:
+    reader.accept("savepoint")
+    return Release(reader.name("the name of a savepoint"))
+
+
+def _set(reader: TokenReader) -> Control:
+    if reader.accept("constraints"):
+        return _set_constraints(reader)
+    if reader.accept("session", "characteristics", "as", "transaction"):
+        return SetModes(_modes(reader), for_session=True)
+    scope = reader.accept_one_of("session", "local")
+    local = scope is not None and scope.value == "local"
+    if reader.accept("transaction", "snapshot"):
+        if (token := reader.peek()) is None or token.kind is not TokenKind.STRING:
+            raise reader.syntax_error(expected="the result of pg_export_snapshot() as a string constant")
+        return SetSnapshot(reader.take().value)
+    if reader.accept("transaction"):
+        return SetModes(_modes(reader), for_session=False)
+    if reader.accept("time", "zone"):
+        return SetVariable("timezone", _time_zone(reader), local)
+    if reader.accept("xml", "option"):
+        return SetVariable("xmloption", _one_of(reader, "document", "content"), local)
+    if clause := _role_clause(reader):
+        if not reader.accept_symbol("="):
+            reader.accept("to")
+        return SetVariable(clause, None if reader.accept("default") else _value(reader), local)
+    name = _setting_name(reader)
+    if reader.accept("from", "current"):
+        return SetVariable(name, None, local, from_current=True)
+    if name in _SHORT_FORMS:
+        name = _SHORT_FORMS[name]
+    elif not reader.accept_symbol("="):
+        reader.expect("to")
+    if reader.accept("default"):
+        return SetVariable(name, None, local)
+    values = [_value(reader)]
+    while reader.accept_symbol(","):
+        values.append(_value(reader))
+    if len(values) > 1 and name not in _LISTS:
+        raise ProgrammingError(f"SET {name} takes only one argument", sqlstate=states.INVALID_PARAMETER_VALUE)
+    return SetVariable(name, quote_names(values) if name == "search_path" else ", ".join(values), local)
+
+
+_SHORT_FORMS = {"names": "client_encoding", "schema": "search_path"}
+_LISTS = ("datestyle", "search_path")
+
+
+def _time_zone(reader: TokenReader) -> str | None:
+    if reader.accept("interval"):
+        offset = INTERVAL.parse(_value(reader))
+        reader.accept("hour", "to", "minute")
+        return f"{offset.span / 3_600_000_000:f}"
+    return None if reader.accept_one_of("default", "local") else _value(reader)
+
+
+def _setting_name(reader: TokenReader) -> str:
+    return _dotted(reader, reader.name("the name of a setting")).lower()
+
+
+def _role_clause(reader: TokenReader) -> str:
+    if reader.accept("session", "authorization") or reader.accept("authorization"):
+        return "session_authorization"
+    if (second := reader.peek(1)) is not None and second.is_symbol("."):
+        return ""
+    return "role" if reader.accept("role") else ""
+
+
+def _reset(reader: TokenReader) -> Control:
+    if reader.accept("all"):
+        return SetVariable("all", None, tag="RESET")
+    if reader.accept("time", "zone"):
+        return SetVariable("timezone", None, tag="RESET")
+    if reader.accept("transaction", "isolation", "level"):
+        return SetVariable("transaction_isolation", None, tag="RESET")
+    if clause := _role_clause(reader):
+        return SetVariable(clause, None, tag="RESET")
+    return SetVariable(_setting_name(reader), None, tag="RESET")
+
+
+def _discard(reader: TokenReader) -> Control:
+    what = _one_of(reader, "all", "plans", "sequences", "temp", "temporary")
+    return Discard("temp" if what == "temporary" else what)
+
+
+def _lock(reader: TokenReader) -> Control:
+    reader.accept("table")
+    tables: list[tuple[tuple[str, ...], str]] = []
+    while not tables or reader.accept_symbol(","):
+        tables.append(_table_and_text(reader))
+    mode = ACCESS_EXCLUSIVE_LOCK
+    if reader.accept("in"):
+        mode = next((one for one, words in KEYWORDS.items() if reader.accept(*words.split(), "mode")), 0)
+        if not mode:
+            raise reader.syntax_error(expected="a lock mode, such as SHARE MODE")
+    named = tuple((".".join(parts), text) for parts, text in tables)
+    return LockTables(named, mode, not reader.accept("nowait"), tuple(parts for parts, _ in tables))
+
+
+def _listen(reader: TokenReader) -> Control:
+    return Listen(reader.name("the name of a channel"), True)
+
+
+def _unlisten(reader: TokenReader) -> Control:
+    return Listen("" if reader.accept_symbol("*") else reader.name("the name of a channel, or *"), False)
+
+
+def _notify(reader: TokenReader) -> Control:
+    channel = reader.name("the name of a channel")
+    if not reader.accept_symbol(","):
+        return Notify(channel, "")
+    if (token := reader.peek()) is None or token.kind is not TokenKind.STRING:
+        raise reader.syntax_error(hint="The payload must be a string constant. Use pg_notify() for other values.")
+    return Notify(channel, reader.take().value)
+
+
+def _set_constraints(reader: TokenReader) -> Control:
+    parts = [] if reader.accept("all") else [reader.dotted_name("the name of a constraint, or ALL")]
+    while parts and reader.accept_symbol(","):
+        parts.append(reader.dotted_name("the name of a constraint"))
+    is_deferred = _one_of(reader, "deferred", "immediate") == "deferred"
+    return SetConstraints(tuple(map(".".join, parts)) or None, is_deferred, tuple(parts))
+
+
+def _truncate(reader: TokenReader) -> Control:
+    reader.accept("table")
+    tables: list[tuple[str, ...]] = []
+    while not tables or reader.accept_symbol(","):
+        tables.append(_table_and_text(reader)[0])
+    restart = reader.accept("restart", "identity")
+    if not restart:
+        reader.accept("continue", "identity")
+    cascade = reader.accept("cascade")
+    if not cascade:
+        reader.accept("restrict")
+    return Truncate(tuple(map(".".join, tables)), restart, cascade, tuple(tables))
+
+
+def _table_and_text(reader: TokenReader) -> tuple[tuple[str, ...], str]:
+    """The name of a table and its text. ONLY and ``*`` have no effect, because there is no inheritance."""
+    in_parentheses = reader.accept("only") and reader.accept_symbol("(")
+    start = reader.offset
+    found = reader.dotted_name("the name of a table"), reader.slice(start, reader.previous_end())
+    if in_parentheses:
+        reader.expect_symbol(")")
+    else:
+        reader.accept_symbol("*")
+    return found
+
+
+def _create(reader: TokenReader) -> Control | None:
+    return read_create_materialized(reader) if reader.accept("materialized", "view") else _create_table_as(reader)
+
+
+def _create_table_as(reader: TokenReader) -> Control | None:
+    """What follows CREATE, if it is TABLE ... AS; None, whatever was consumed, if it is not."""
+    kind = reader.accept_one_of("local", "distributed", "replicated")
+    is_temporary = accept_temporary(reader, kind)
+    if not is_temporary:
+        reader.accept("unlogged")
+    if not reader.accept("table"):
+        return None
+    if_not_exists = reader.accept("if", "not", "exists")
+    token = reader.peek()
+    if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+        return None
+    parts = reader.dotted_name("the name of a table")
+    name = ".".join(parts).removeprefix("public.")
+    columns: list[str] = []
+    if reader.accept_symbol("("):
+        while (token := reader.peek()) is not None and token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+            columns.append(reader.take().value)
+            if not reader.accept_symbol(","):
+                break
+        if not reader.accept_symbol(")"):
+            return None
+    is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
+    accept_storage(reader)
+    on_commit = (read_on_commit(reader) or OnCommit.PRESERVE_ROWS) if is_temporary else None
+    accept_tablespace(reader)
+    if not reader.accept("as"):
+        return None
+    if reader.peek() is None:
+        raise reader.syntax_error(expected="a query")
+    start = end = reader.offset
+    with_data = True
+    while reader.peek() is not None:
+        if reader.accept("with", "no", "data"):
+            with_data = False
+        elif not reader.accept("with", "data"):
+            reader.take()
+            end = reader.previous_end()
+    kind_word = "" if kind is None or is_temporary else kind.value.upper()
+    name = name.removeprefix(f"{TEMPORARY_SCHEMA}.")
+    query = reader.slice(start, end)
+    return CreateTableAs(kind_word, name, tuple(columns), if_not_exists, query, with_data, on_commit, parts)
+
+
+def _dotted(reader: TokenReader, name: str) -> str:
+    while reader.accept_symbol("."):
+        name += "." + reader.name("the rest of the name")
+    return name
+
+
+def _value(reader: TokenReader) -> str:
+    sign = "-" if not reader.accept_symbol("+") and reader.accept_symbol("-") else ""
+    token = reader.peek()
+    if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME, TokenKind.STRING, TokenKind.NUMBER):
+        raise reader.syntax_error(expected="a value")
+    value = reader.take().value
+    is_integer = token.kind is TokenKind.NUMBER and value.isdecimal()
+    return sign + ((value.lstrip("0") or "0") if is_integer else value)  # in a string, a leading zero means octal
+
+
+def _show(reader: TokenReader) -> Control:
+    position = reader.offset
+    words: list[str] = []
+    while (token := reader.peek()) is not None:
+        if token.kind is TokenKind.STRING and words:
+            words.append(reader.take().value)
+            continue
+        if token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+            raise reader.syntax_error(expected="what to show")
+        words.append(_dotted(reader, reader.take().value))
+    if not words:
+        raise reader.syntax_error(
+            expected="CLUSTER, NODES, QUORUM, UNSHIPPED, TABLES, COLUMNS, INDEXES, CREATE TABLE, ALL or a setting"
+        )
+    return Show(tuple(words), position, reader.text)
+
+
+def _alter(reader: TokenReader) -> Control | None:
+    return read_alter_cluster(reader) if reader.accept("cluster") else None
+
+
+def _scatter(reader: TokenReader) -> Control:
+    tables = _tables(reader)
+    reader.expect("to")
+    return Exchange(True, tables, _nodes(reader), _keep(reader))
+
+
+def _gather(reader: TokenReader) -> Control:
+    tables = _tables(reader)
+    reader.expect("from")
+    return Exchange(False, tables, _nodes(reader), _keep(reader))
+
+
+def _keep(reader: TokenReader) -> str | None:
+    if not reader.accept("on"):
+        return None
+    reader.expect("conflict")
+    reader.expect("keep")
+    return _one_of(reader, "source", "target")
+
+
+def _tables(reader: TokenReader) -> tuple[str, ...] | None:
+    reader.accept_one_of("table", "tables")
+    if reader.accept("all"):
+        return None
+    if reader.peek() is None or reader.next_is("to") or reader.next_is("from"):
+        raise reader.syntax_error(expected="the name of a DISTRIBUTED table, or ALL")
+    tables = [".".join(reader.dotted_name("the name of a DISTRIBUTED table"))]
+    while reader.accept_symbol(","):
+        tables.append(".".join(reader.dotted_name("the name of a DISTRIBUTED table")))
+    return tuple(tables)
+
+
+def _nodes(reader: TokenReader) -> tuple[int, ...] | None:
+    if reader.accept("all"):
+        return None
+    reader.accept_one_of("node", "nodes")
+    nodes = [_node(reader)]
+    while reader.accept_symbol(","):
+        nodes.append(_node(reader))
+    return tuple(nodes)
+
+
+def _node(reader: TokenReader) -> int:
+    if (sign := reader.peek()) is not None and sign.is_symbol("-"):
+        raise reader.syntax_error(expected="the id of a node")
+    return reader.integer("the id of a node")
+
+
+_READERS: dict[str, Callable[[TokenReader], Control | None]] = {
+    "alter": _alter,
+    "begin": _begin,
+    "start": _start,
+    "commit": _commit,
+    "end": _commit,
+    "rollback": _rollback,
+    "abort": _rollback,
+    "savepoint": _savepoint,
+    "release": _release,
+    "set": _set,
+    "reset": _reset,
+    "discard": _discard,
+    "lock": _lock,
+    "listen": _listen,
+    "unlisten": _unlisten,
+    "notify": _notify,
+    "declare": read_declare,
+    "fetch": read_fetch,
+    "move": read_move,
+    "close": read_close,
+    "show": _show,
+    "create": _create,
+    "refresh": read_refresh,
+    "truncate": _truncate,
+    "copy": read_copy,
+    "prepare": read_prepare,
+    "execute": read_execute,
+    "deallocate": read_deallocate,
+    "scatter": _scatter,
+    "gather": _gather,
+    "vacuum": read_vacuum,
+    "analyze": read_analyze,
+    "analyse": read_analyze,
+    "reindex": read_reindex,
+}
+
+
+def parse_control(text: str) -> Control | None:
+    """The statement, if it is one of the session's own; None sends it on to the SQL parser.
+
+    Raises:
+        ProgrammingError: it begins like one of them and goes on wrongly (42601, with position and hint).
+        NotSupportedError: a form that is left out.
+    """
+    first = next(scan(text), None)
+    if first is not None and (access := access_text(text, first)) is not None:
+        return access
+    read = _READERS.get(first.value) if first is not None and first.kind is TokenKind.WORD else None
+    if first is None or read is None:
+        return None
+    tokens = tokenize(text)
+    while tokens[-1].is_symbol(";"):
+        tokens.pop()
+    reader = TokenReader(text, tokens)
+    reader.take()
+    control = read(reader)
+    if control is not None:
+        reader.expect_end()
+    return control

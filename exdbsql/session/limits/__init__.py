@@ -1,0 +1,4 @@
+"""Cancellation, timeouts and memory limits.
+
+This package may import what `session` may import.
+"""

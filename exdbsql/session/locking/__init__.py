@@ -1,0 +1,4 @@
+"""A session's row, table and advisory locks, and the sequence values that are drawn under them.
+
+This package may import what `session` may import.
+"""

@@ -1,0 +1,400 @@
+"""A session's strong table locks, advisory locks and notifications.
+
+They follow savepoints and transaction ends through the hooks of the row locks, so other sessions pay nothing for them.
+
+The holder of a LOCK TABLE or an advisory lock asks the leader before each replicated commit, and fails if it has lost a
+lock. The loss of an advisory lock also ends the session (:mod:`exdbsql.cluster.host.advisory_watch`).
+"""
+
+import logging
+from collections import Counter
+from collections.abc import Callable, Collection, Hashable, Mapping
+from contextlib import suppress
+from functools import partial
+from time import monotonic
+from typing import Any, Final
+
+from exdbsql.cluster.features import LEVEL_2_DDL, TABLE_LOCKS
+from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
+from exdbsql.cluster.locks.server import RECONNECT_S
+from exdbsql.cluster.locks.table import ALL, LockRequest, Space
+from exdbsql.commands.configuration.settings import Settings
+from exdbsql.common.cancellation import Cancellation
+from exdbsql.common.notifications import Notification
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.lock_needs import rows_of
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumError, OperationalError
+from exdbsql.schema.model.table import REPLICATED
+from exdbsql.session.locking.lock_owner import POLL_S, Wanted
+from exdbsql.session.locking.locks import SessionLocks
+from exdbsql.session.locking.ordered_sequences import OrderedSequences
+from exdbsql.session.owner import SessionOwner
+from exdbsql.session.system.lock_status import lock_status
+from exdbsql.session.transactions.notifications import SessionNotifications
+
+log = logging.getLogger("exdbsql.service")
+
+_CALLS: Final = -(2**63)
+"""In the place of a sequence's id in `SessionValues`: the calls of a statement and their results."""
+
+_ADVISORY_MODES: Final = (modes.SHARE_LOCK, modes.EXCLUSIVE_LOCK)
+
+_QUORUM_POLLS: Final = round(RECONNECT_S / POLL_S)
+
+FIRST_EXCLUSION_S: Final = 0.05
+LONGEST_EXCLUSION_S: Final = 1.0
+"""How long `exclude_writers` lets new writers queue, in its first attempt and at most."""
+
+_ROW_MODES: Final = {
+    modes.SHARE_LOCK: modes.SHARED,
+    modes.SHARE_ROW_EXCLUSIVE_LOCK: modes.SHARED,
+    modes.EXCLUSIVE_LOCK: modes.EXCLUSIVE,
+    modes.ACCESS_EXCLUSIVE_LOCK: modes.EXCLUSIVE,
+}
+"""Nodes of feature level 1 take no weak table locks, so beside them a strong lock also locks all rows."""
+
+
+class SessionCoordination(SessionLocks):
+    """The table locks, advisory locks and notifications of a session.
+
+    Attributes:
+        advisory: how often the session has taken each session-level advisory lock, by key and mode.
+        defining: the transaction whose DDL is running, for progress reports.
+        database_name: the scope of advisory keys and channels. It is empty for the default database.
+        end_session: ends the session with an error, from any thread.
+    """
+
+    def __init__(
+        self, database: SessionOwner, settings: Settings, running: Cancellation, notice: Callable[[str], None]
+    ) -> None:
+        super().__init__(database.locks, database.engine, running, SessionNotifications(database.broker))
+        self.advisory: Counter[tuple[Hashable, int]] = Counter()
+        self.database = database
+        self._owed: Counter[tuple[Hashable, int]] = Counter()
+        self.defining: Transaction | None = None
+        self.end_session: Callable[[Error], None] = lambda error: None
+        self._watch: AdvisoryWatch | None = None
+        self._settings = settings
+        self._notice = notice
+        self.conflicts = database.statistics.conflicts
+        self.use_database("")
+
+    def refresh(self, settings: Settings) -> None:
+        """Apply changed settings."""
+        super().refresh(settings)
+        if settings.get("sequence_allocation") != "ordered" or self.database.replication is None:
+            self.ordered = None
+        elif self.ordered is None:
+            self.ordered = OrderedSequences(self, self.database)
+
+    def use_database(self, name: str) -> None:
+        """Choose the scope of advisory keys, channels and counters."""
+        self.database_name = name
+        self.counters = self.database.statistics.counters_of(name)
+
+    def call(self, transaction: Transaction, method: str, *arguments: Any) -> Any:
+        """Run a method for an SQL function. A replayed statement gets the first results and has no new effect."""
+        values, running = transaction.given_values, self._running
+        if transaction.former is not None:
+            call, result = next(values.former.get(_CALLS, iter(())), (None, None))
+            if call != (method, arguments):
+                raise ConflictError("a concurrent transaction changed the arguments of a notification or advisory lock")
+            return result
+        thread = running.thread
+        self.begin_statement()
+        if thread > 0:
+            running.shield()
+        result = getattr(self, method)(*arguments)
+        if values.statement is not None:
+            values.statement.setdefault(_CALLS, []).append(((method, arguments), result))
+        if thread > 0:
+            running.thread = thread
+        self.check_cancelled()
+        return result
+
+    def run_ddl(self, transaction: Transaction, work: Callable[[], object], command: str = "") -> None:
+        """Run the row work of a transaction's DDL. It obeys cancellation and `statement_timeout`, but not `work_mem`."""
+        outer = self.defining, self._running.limits_memory, self._running.command
+        self.defining, self._running.limits_memory, self._running.command = transaction, False, command
+        try:
+            self._running.run(work)
+        finally:
+            self.defining, self._running.limits_memory, self._running.command = outer
+
+    def reset(self) -> None:
+        """DISCARD ALL."""
+        self.advisory_unlock_all()
+        self.notifications.unlisten_all()
+
+    def close(self) -> None:
+        """Release all locks and stop listening."""
+        self.notifications.unlisten_all()
+        if self._watch is not None:
+            self._watch.holders.pop(self.owner, None)
+        super().close()
+
+    # Locks
+
+    def lock_table(self, store: TableStore, mode: int, waits: bool) -> bool:
+        """Lock a table until the transaction ends, or return False."""
+        if mode == modes.ACCESS_SHARE_LOCK:  # a dump must work without a quorum
+            with suppress(ClusterError):
+                return self._lock_tables([store], mode, waits)
+            return True
+        if store.kind is REPLICATED:
+            self._need_leader()
+        return self._lock_tables([store], mode, waits)
+
+    def lock_tables(self, wanted: Mapping[int, int], names: Mapping[str, int]) -> None:
+        """Wait for the locks of a statement on tables, then on sequences, both by id, and then on names."""
+        self.begin_statement()
+        tables = self._engine.tables_by_id
+        for mode in sorted(set(wanted.values()), reverse=True):
+            self._lock_tables([tables[one] for one in wanted if wanted[one] == mode and one in tables], mode, True)
+        sequences = sorted(one for one in wanted if one not in tables and self._is_sequence(one))
+        self.acquire_all([(modes.RELATIONS, [one], wanted[one], True) for one in sequences])
+        self.acquire_all([(modes.CATALOG, [name], mode, True) for name, mode in sorted(names.items())])
+
+    def _lock_tables(self, stores: list[TableStore], mode: int, waits: bool) -> bool:
+        wanted: list[Wanted] = [
+            (
+                modes.RELATIONS,
+                [store.definition.id for store in stores if (store.kind is REPLICATED) is wide],
+                mode,
+                wide,
+            )
+            for wide in (False, True)
+        ]
+        if mode in _ROW_MODES and not self.database.supports_level(TABLE_LOCKS):
+            wanted += [(rows_of(store), [ALL], _ROW_MODES[mode], True) for store in stores if store.kind is REPLICATED]
+        return self.acquire_all(wanted, waits=waits)
+
+    def await_writers(self, table_id: int) -> None:
+        """Wait for the transactions that are writing to a table, on all nodes. New writers do not wait."""
+        store = self._engine.tables_by_id.get(table_id)
+        if store is not None and self.database.supports_level(TABLE_LOCKS):
+            position = self.position
+            self._lock_tables([store], modes.AWAIT_WRITERS, True)
+            self._unlock_from(position)
+
+    def exclude_writers(self, transaction: Transaction, table_id: int) -> None:
+        """Take a SHARE lock without making writers queue behind a long transaction.
+
+        A request that is not granted soon is withdrawn. The next one follows when the current writers have ended.
+        """
+        store = self._engine.tables_by_id.get(table_id)
+        if store is None or not self.database.supports_level(TABLE_LOCKS):
+            return
+        patience_s = FIRST_EXCLUSION_S
+        self.while_waiting = None if transaction.builds is None else transaction.builds.keep_alive
+        try:
+            self.await_writers(table_id)
+            while not self._lock_within(store, modes.SHARE_LOCK, patience_s):
+                patience_s = min(2 * patience_s, LONGEST_EXCLUSION_S)
+                self.await_writers(table_id)
+        finally:
+            self.while_waiting = None
+
+    def _lock_within(self, store: TableStore, mode: int, timeout_s: float) -> bool:
+        setting, self.lock_timeout_s = self.lock_timeout_s, timeout_s
+        try:
+            return self._lock_tables([store], mode, True)
+        except OperationalError as error:
+            if error.sqlstate != sqlstate.LOCK_NOT_AVAILABLE:
+                raise
+            return False
+        finally:
+            self.lock_timeout_s = setting
+
+    @property
+    def has_read(self) -> bool:
+        """Whether a statement of the transaction may have used a table."""
+        return not self.waits or any(self.weak)
+
+    @property
+    def meets_locks(self) -> bool:
+        """Whether this session takes waiting locks, or another one may hold some."""
+        return self.waits or bool(self.manager.may_guard)
+
+    def lock_catalog(self, tables: Collection[int]) -> None:
+        """Wait for the right to commit DDL on tables. An optimistic session has not locked them yet.
+
+        Raises:
+            ConflictError: in an optimistic session, an open transaction has locks on one of the tables.
+        """
+        self.begin_statement()
+        if not self.meets_locks:
+            return
+        if not self.waits:
+            began, stores = monotonic(), [*filter(None, map(self._engine.tables_by_id.get, tables))]
+            if not self._lock_tables(stores, modes.COMMIT_DDL, True):
+                raise self.locked(f"table {' or '.join(store.name for store in stores)}", stores[0].name, began)
+        if self.database.supports_level(LEVEL_2_DDL):
+            return
+        # An entry with DDL as text fails after any other DDL, so one lock orders all such commits.
+        while not self.acquire(modes.CATALOG, [0], modes.EXCLUSIVE if self.waits else modes.COMMIT):
+            continue  # the holder is committing, so the wait needs no bound
+
+    def require_quorum(self) -> None:
+        """Like `Database.require_quorum`. A lock holder first waits up to `RECONNECT_S` for the quorum."""
+        for _ in range(0 if self.epoch is None else _QUORUM_POLLS):
+            try:
+                return self.database.require_quorum()
+            except NoQuorumError:
+                self.pause()
+        return self.database.require_quorum()
+
+    def _need_leader(self) -> None:
+        self.database.require_quorum()
+        self.verifies = self.checks_commit = True
+
+    @property
+    def _advisory_space(self) -> Space:
+        return (modes.ADVISORY, self.database_name)
+
+    def advisory_lock(self, shared: bool, for_session: bool, waits: bool, *key: int) -> bool:
+        """Take an advisory lock, or return False."""
+        mode = modes.SHARE_LOCK if shared else modes.EXCLUSIVE_LOCK
+        self._need_leader()
+        self.confirm_advisory_locks()
+        self._watch = self._current_watch()
+        if self._watch is not None:
+            self._watch.holders[self.owner] = self._lose_advisory_lock
+        if not for_session:
+            is_granted = self.acquire(self._advisory_space, [key], mode, waits=waits)
+        elif is_granted := (key, mode) in self.advisory or self.acquire_for_session(
+            self._advisory_space, key, mode, waits=waits
+        ):
+            self.advisory[key, mode] += 1
+            self.effects.append(partial(self._owed.subtract, [(key, mode)]))
+        self.confirm_advisory_locks()  # a leader that has stalled can grant a lock before it learns of its successor
+        return is_granted
+
+    def _current_watch(self) -> AdvisoryWatch | None:
+        cluster = self.manager.cluster
+        return None if cluster is None else cluster.advisory
+
+    def _holds_advisory_lock(self) -> bool:
+        space = self._advisory_space
+        return bool(self.advisory or any(self._held.get((space, mode)) for mode in _ADVISORY_MODES))
+
+    def confirm_advisory_locks(self) -> None:
+        """Wait while the node is in doubt about this session's advisory locks. Raises 57P01 if one is lost."""
+        while self.ended_by is None and self._holds_advisory_lock():
+            watch = self._current_watch()
+            if watch is not self._watch:
+                self._lose_advisory_lock("Its node has joined or left the cluster.")
+            elif watch is None or watch.is_certain:
+                break
+            else:
+                self.check_cancelled()
+                self.pause()
+        if self.ended_by is not None:
+            raise self.ended_by
+
+    def _lose_advisory_lock(self, cause: str) -> None:
+        """End the session. Callable from any thread."""
+        log.warning("ending session %d, which lost an advisory lock. %s", self.notifications.pid, cause)
+        self.ended_by = OperationalError(
+            "terminating connection because the session lost an advisory lock",
+            sqlstate=sqlstate.ADMIN_SHUTDOWN,
+            detail=cause,
+            hint="Connect again and take the lock again. Another session may have held it meanwhile.",
+        )
+        self.end_session(self.ended_by)
+
+    def advisory_unlock(self, shared: bool, *key: int) -> bool:
+        """Undo one session-level `advisory_lock`. Return whether the session had the lock."""
+        mode = modes.SHARE_LOCK if shared else modes.EXCLUSIVE_LOCK
+        self.confirm_advisory_locks()
+        count = self.advisory.pop((key, mode), 0)
+        self.effects.append(partial(self._owed.update, [(key, mode)] if count else []))
+        if count > 1:
+            self.advisory[key, mode] = count - 1
+        elif count:
+            self.release_for_session(self._advisory_space, key, mode)
+            with suppress(ClusterError):  # the lock must be free on all nodes when the call returns
+                self._reach_leader()
+        else:
+            self._notice(f"WARNING: you don't own a lock of type {modes.NAMES[mode]}")
+        return count > 0
+
+    def advisory_unlock_all(self) -> None:
+        """Release all session-level advisory locks."""
+        if self.advisory:
+            self.effects.append(partial(self._owed.update, dict(self.advisory)))
+            while self.advisory:
+                self.release_for_session(self._advisory_space, *self.advisory.popitem()[0])
+            self.begin_statement()
+            with suppress(ClusterError):
+                self._reach_leader()
+
+    def undo_effects(self, length: int) -> None:
+        """Also return to the session-level advisory locks of that moment."""
+        super().undo_effects(length)
+        while self._owed:
+            lock, difference = self._owed.popitem()
+            count = self.advisory[lock] + difference
+            if count > 0:
+                if lock not in self.advisory:
+                    self.acquire_for_session(self._advisory_space, *lock)
+                self.advisory[lock] = count
+            elif self.advisory.pop(lock, 0):
+                self.release_for_session(self._advisory_space, *lock)
+
+    def _session_request(self, key: Hashable, mode: int) -> LockRequest:
+        return LockRequest(self.owner, self._advisory_space, {key}, mode, False, True)
+
+    def _still_holds(self, request: LockRequest) -> bool:
+        cluster = self.manager.cluster
+        return cluster is None or cluster.client.holds(request)
+
+    def verify(self) -> None:
+        """Raise OperationalError if the session has lost a table lock (55P03) or an advisory lock (57P01)."""
+        if not self.verifies:
+            return
+        cluster = self.manager.cluster
+        held = [request for locks, request in self._journal if locks is cluster and request.mode & modes.OBJECT_LOCKS]
+        held += [self._session_request(key, mode) for key, mode in self.advisory]
+        self.verifies = bool(held)
+        if held:
+            self.begin_statement()
+            self.enter_epoch()  # the log fences a loss after this check
+            self._reach_leader()
+            self.confirm_advisory_locks()
+            if not all(map(self._still_holds, held)):
+                raise OperationalError(
+                    "the session lost a table lock while its node was disconnected from the leader",
+                    sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
+                    hint="Roll back, and take the locks again.",
+                )
+
+    def lock_status(self) -> list[tuple[Any, ...]]:
+        """The rows of ``pg_locks``."""
+        return lock_status(self.database)
+
+    # Notifications
+
+    def notify(self, channel: str | None, payload: str | None) -> None:
+        """Send a notification when the transaction commits."""
+        self.active = True
+        self.notifications.notify(channel or "", payload or "")
+
+    def listen(self, channel: str, listens: bool) -> None:
+        """Start or stop listening when the transaction commits. An empty name stops all channels."""
+        if listens:
+            self.database.wait_ready()
+        self.active = True
+        self.notifications.pending.append((channel, listens))
+
+    def listening_channels(self) -> list[tuple[str]]:
+        """The rows of ``pg_listening_channels()``."""
+        return [(channel,) for channel in self.notifications.channels]
+
+    def receive(self, timeout_s: float) -> list[Notification]:
+        """Wait for the next batch of notifications. A cancellation ends the wait; `statement_timeout` does not."""
+        self._is_cancelled, self._statement_ends = False, float("inf")
+        return self.notifications.wait(timeout_s, self.check_cancelled)

@@ -1,0 +1,529 @@
+"""Acquires and releases a session's locks on any kind of resource.
+
+A wait suspends the thread or fiber. It ends with `lock_timeout`, `statement_timeout`, a cancellation, a deadlock or the
+end of the session.
+
+A transaction's locks are in three places: weak table locks (:mod:`exdbsql.cluster.locks.weak`), thin row locks
+(`LocalLocks.thin`), and the lock tables, for which it keeps a journal.
+
+In a cluster, a transaction with waiting locks notes the node's lock epoch before its first lock other than ACCESS
+SHARE. It can commit only while that epoch lasts (:mod:`exdbsql.cluster.replica.lock_epochs`).
+"""
+
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
+from contextlib import suppress
+from math import inf
+from time import monotonic, time
+from typing import Any, Final
+
+from exdbsql.cluster.host.lock_calls import LockCalls
+from exdbsql.cluster.locks.client import CommitLocks, LockClient, SequenceCall
+from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest, Space
+from exdbsql.cluster.locks.weak import WeakHolder
+from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
+from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.common.cancellation import Cancellation, StatementCancelled
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.txn.lock_needs import Need
+from exdbsql.monitoring.statistics import DatabaseCounters
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
+from exdbsql.schema.base.preemption import blocking
+from exdbsql.schema.errors import ClusterError, Error, OperationalError
+from exdbsql.schema.model.table import REPLICATED
+from exdbsql.session.limits.watchdog import StatementTimedOut
+from exdbsql.session.locking.lock_manager import LockManager, Locks, ThinLocks
+
+POLL_S: Final = 0.05
+
+MIXED_WAIT_S: Final = 10.0
+"""The longest wait for a node-local lock while holding a cluster-wide one. Neither lock table sees such a deadlock."""
+
+MOST_POSTPONED: Final = 32
+"""The most keys whose locks a statement leaves to its commit."""
+
+LONGEST_BACKOFF: Final = 63
+"""The most statements that take their locks at once after commits without locks have failed."""
+
+_FENCED: Final = EXPLICIT & ~ACCESS_SHARE_LOCK
+"""The modes whose loss prevents a commit."""
+
+_NO_LOCK: Final = ("none",)
+"""The space of a request that stands for another wait for the leader."""
+
+Wanted = tuple[Space, Collection[Hashable], int, bool]
+"""A space, keys and a mode, and whether the lock is cluster-wide."""
+
+
+class LockOwner:
+    """The locks of one session.
+
+    Attributes:
+        active: whether `end` must be called after the transaction.
+        waits: whether `row_locks` is ``wait``.
+        epoch: the lock epoch on which the transaction depends, or None.
+        counters: those of the session's database.
+        awaited: the request for which the session waits, and the wall-clock time at which the wait began.
+        weak: the weak table locks of the transaction's statements.
+        contested: the tables on which weak locks must be requested.
+        in_routine: whether a routine is running. Its statements share the timeout and cancellation of the outer one.
+        on_wait: called when a wait begins.
+        while_waiting: called repeatedly during a wait for a lock, or None.
+        verifies: whether the session may hold table or advisory locks, which a commit must verify.
+        grants: counts the granted requests.
+        postponed: the locks that an autocommit statement has left to its commit.
+        ended_by: the error with which the loss of a lock has ended the session, or None.
+        lock_timeout_s, statement_timeout_s: the settings, or infinity.
+    """
+
+    # Every statement with waiting locks reads these attributes, and slots are faster than a large dictionary.
+    __slots__ = (
+        "__dict__",
+        "_engine",
+        "_holder",
+        "_local",
+        "_thin",
+        "_used",
+        "active",
+        "contested",
+        "counters",
+        "waits",
+        "weak",
+    )
+
+    def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
+        self.manager = manager
+        self.owner = manager.new_owner()
+        self.active = self.waits = False
+        self.epoch: Epoch | None = None
+        self._epoch_client: LockClient | None = None
+        self.counters = DatabaseCounters()
+        self.awaited: tuple[LockRequest, float] | None = None
+        self.verifies = False
+        self.grants = 0
+        self.postponed: Sequence[LockRequest] = ()
+        self._backoff = self._eager_statements = 0
+        self.ended_by: Error | None = None
+        self.lock_timeout_s = self.statement_timeout_s = inf
+        self._engine, self._running = engine, running
+        self._is_cancelled = self.in_routine = False
+        self._statement_ends = inf
+        self._journal: list[tuple[Locks, LockRequest]] = []
+        self._held: dict[tuple[Space, int], set[Hashable]] = {}
+        self._used: set[Locks] = set()
+        self._used_for_session: set[Locks] = set()
+        self._local, self._thin = manager.local, ThinLocks(self.owner)
+        self._holder = manager.weak.holders[self.owner] = WeakHolder(self.owner)
+        self.weak, self.contested = self._holder.entries, manager.weak.contested
+        self.on_wait: Callable[[], None] = lambda: None
+        self.while_waiting: Callable[[], None] | None = None
+
+    def begin_statement(self) -> None:
+        """Call this before a statement's first request."""
+        if self.in_routine:
+            return
+        self._is_cancelled = False
+        if self.statement_timeout_s != inf or self._statement_ends != inf:
+            self._statement_ends = monotonic() + self.statement_timeout_s
+
+    def cancel(self) -> None:
+        """End the current statement's wait. Callable from any thread."""
+        self._is_cancelled = True
+
+    def holds(self, space: Space, key: Hashable, mode: int) -> bool:
+        """Whether the transaction has acquired a key in exactly this mode."""
+        return key in self._held.get((space, mode), ())
+
+    def enter_epoch(self) -> None:
+        """Make the transaction depend on the current lock epoch. A node that has none first asks the leader."""
+        cluster = self.manager.cluster
+        if self.epoch is not None or cluster is None:
+            return
+        client = cluster.client
+        if client.epoch == NO_EPOCH or client.has_ended(client.epoch):
+            self.begin_statement()
+            with suppress(ClusterError):
+                cluster.require_quorum()
+                self._reach_leader()
+        self.active, self._epoch_client, self.epoch = True, client, client.epoch
+
+    @property
+    def has_lost_locks(self) -> bool:
+        """Whether this node knows that the transaction's epoch has ended. Leaving the cluster also ends it."""
+        if self.epoch is None:
+            return False
+        cluster, client = self.manager.cluster, self._epoch_client
+        return cluster is None or client is not cluster.client or client.has_ended(self.epoch)
+
+    @property
+    def has_leader_locks(self) -> bool:
+        """Whether the leader has granted the transaction a lock other than a weak one."""
+        return any(locks is not self._local and request.mode & _FENCED for locks, request in self._journal)
+
+    def _reach_leader(self) -> None:
+        """Make a round trip. Messages keep their order, so both sides have then handled all earlier ones."""
+        cluster = self.manager.cluster
+        if cluster is not None:
+            request = LockRequest(self.owner, ("round trip",), set(), ACCESS_SHARE_LOCK, False)
+            self._request(cluster, request)
+            cluster.unlock(request)
+
+    def lock_weakly(self, wanted: TableLocks) -> bool:
+        """Take weak table locks. Return False if a bounded wait has ended. A node without a quorum goes without."""
+        if self.epoch is None and self.waits and not self.manager.is_standalone:
+            for table, mode in wanted:
+                if mode != ACCESS_SHARE_LOCK and self._is_replicated(table):
+                    self.enter_epoch()
+                    break
+        self.active = True
+        self.weak[wanted] = None
+        if not self.contested:
+            return True
+        self.begin_statement()
+        tables = frozenset(lock for lock in wanted if not self._is_sequence(lock[0]))
+        if tables != wanted and (requests := self.manager.weak.to_request(self._holder, tables)):
+            # The holder of a table may go on to alter its sequence, so the statement must wait without that lock.
+            self.weak[tables] = None
+            del self.weak[wanted]
+            self._unlock_weak_from(len(self.weak))
+            if not self._request_weak(requests):
+                return False
+            self.weak[wanted] = None
+        return self._request_weak(self.manager.weak.to_request(self._holder, wanted))
+
+    def _is_replicated(self, relation_id: int) -> bool:
+        store = self._engine.tables_by_id.get(relation_id)
+        return store is not None and store.kind is REPLICATED
+
+    def _is_sequence(self, relation_id: int) -> bool:
+        return self._engine.dictionary.sequence_by_id(relation_id) is not None
+
+    def _request_weak(self, requests: Iterable[tuple[LockRequest, bool]]) -> bool:
+        for request, cluster_wide in requests:
+            locks = (cluster_wide and self.manager.cluster) or self._local
+            self._used.add(locks)
+            with suppress(ClusterError):
+                locks.poll(request)
+                if not self._request(locks, request):
+                    return False
+        return True
+
+    def take(self, needs: Iterable[Need]) -> bool:
+        """Take thin locks in a standalone database. Return False, perhaps holding some, if the lock table must decide.
+
+        The caller has taken a weak lock, so `active` is set.
+        """
+        local, own = self._local, self._thin
+        with local.mutex:
+            need = None
+            try:
+                for need in needs:
+                    if local.spaces and need[0][0] in local.spaces and not local.is_free(self.owner, *need[0]):
+                        return False
+                    if local.thin.setdefault(need[0], own) is not own:
+                        return False
+                    own.needs.append(need)
+            except BaseException:  # a cancelled routine must not leave a lock behind
+                if need is not None and local.thin.get(need[0]) is own:
+                    own.needs.append(need)
+                raise
+        return True
+
+    def _journal_thin_locks(self) -> None:
+        """Turn the thin locks into entries of the journal, one each, so that positions stay valid."""
+        own = self._thin
+        if own.needs:
+            self._used.add(self._local)
+            with self._local.mutex:
+                self._local.inflate(own)
+                for (space, key), mode in own.needs:
+                    held = set() if mode == PROBE else self._held.setdefault((space, mode), set())
+                    self._journal.append((self._local, LockRequest(self.owner, space, {key} - held, mode)))
+                    held.add(key)
+                own.needs.clear()
+                own.copied = 0
+
+    @property
+    def position(self) -> int:
+        """The number of granted requests."""
+        return len(self._journal) + len(self._thin.needs)
+
+    def acquire(
+        self,
+        space: Space,
+        keys: Collection[Hashable],
+        mode: int,
+        *,
+        cluster_wide: bool = True,
+        waits: bool = True,
+        lease_s: float = 0.0,
+    ) -> bool:
+        """Lock all the keys until the transaction ends, or return False and lock none.
+
+        Raises:
+            OperationalError: 40P01 after a deadlock, 55P03 after `lock_timeout`, 57014 after a cancellation.
+            ClusterError: the node cannot reach a leader.
+        """
+        return self.acquire_all([(space, keys, mode, cluster_wide)], waits=waits, lease_s=lease_s)
+
+    def acquire_all(self, wanted: Iterable[Wanted], *, waits: bool = True, lease_s: float = 0.0) -> bool:
+        """Like `acquire`, for several spaces and modes. The leader gets one message. Some may stay locked after False."""
+        self._journal_thin_locks()
+        cluster, remote = self.manager.cluster, []
+        for space, keys, mode, cluster_wide in wanted:
+            held = self._held.setdefault((space, mode), set())
+            missing = [key for key in keys if key not in held] if held else keys
+            if missing or mode == PROBE:
+                request = LockRequest(self.owner, space, tuple(missing), mode, waits, False, lease_s)
+                if cluster_wide and cluster is not None and not cluster.client.has_level_1_server:
+                    remote.append(request)
+                elif not self._acquire((cluster_wide and cluster) or self._local, [request]):
+                    return False
+        return cluster is None or not remote or self._acquire(cluster, remote)
+
+    def postpone(self, wanted: Iterable[Wanted]) -> bool:
+        """Try to leave all row locks of an autocommit statement to its commit, which saves a round trip.
+
+        The leader appends that commit only if the locks are free, and certification checks that the rows are unchanged.
+        Otherwise it fails with a conflict. The caller must then call `back_off` and run the statement with locks.
+        """
+        if self._eager_statements:
+            self._eager_statements -= 1
+            return False
+        cluster, requests, size = self.manager.cluster, [], 0
+        if cluster is None or self._journal or cluster.client.has_level_1_server:
+            return False
+        for space, keys, mode, cluster_wide in wanted:
+            size += len(keys)
+            if not cluster_wide or mode == PROBE or size > MOST_POSTPONED:
+                return False
+            requests.append(LockRequest(self.owner, space, tuple(keys), mode))
+        self.postponed, self.active = requests, True
+        return True
+
+    def back_off(self) -> None:
+        """A commit with postponed locks has failed. If that recurs, the next statements take their locks at once."""
+        self.postponed = ()
+        self._eager_statements, self._backoff = self._backoff, min(2 * self._backoff + 1, LONGEST_BACKOFF)
+
+    def for_commit(self, *, has_ddl: bool) -> CommitLocks | None:
+        """What a replicated commit asks of the lock server. If it succeeds, the caller must end the transaction."""
+        releases = len(self._used) > (self._local in self._used) and not (self.verifies or has_ddl)
+        if releases or self.postponed or self.epoch is not None:
+            return CommitLocks(self.owner, self.postponed, releases, self.epoch)
+        return None
+
+    def _acquire(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
+        if self.epoch is None and self.waits and locks is not self._local and requests[0].mode & _FENCED:
+            self.enter_epoch()
+        self.active = True
+        self._used.add(locks)
+        if not self._request(locks, *requests):
+            return False
+        self._record(locks, requests)
+        return True
+
+    def _record(self, locks: Locks, requests: Iterable[LockRequest]) -> None:
+        for request in requests:
+            if request.mode != PROBE:
+                self._journal.append((locks, request))
+                self._held.setdefault((request.space, request.mode), set()).update(request.keys)
+
+    def call_sequence_server(self, cluster: LockCalls, wanted: SequenceCall) -> Any:
+        """Return the leader's answer, and keep the locks that come with it. Errors are those of `acquire`."""
+        running, thread = self._running, self._running.thread
+        awaited = LockRequest(self.owner, _NO_LOCK, (), PROBE, False)
+        if wanted.locks or wanted.spaces:
+            self.active = True
+            self._used.add(cluster)
+        try:
+            if thread > 0:
+                running.shield()  # the call may use the node's replica and connections
+            call = cluster.call(wanted)
+            result: Any = call.result if isinstance(call.result, tuple) else self._wait(cluster, awaited, call)
+        except BaseException:
+            for part in (awaited, *wanted.locks):
+                cluster.unlock(part)
+            raise
+        finally:
+            self.awaited = None
+        answer, requests, outcome = result
+        self._record(cluster, requests if outcome == GRANTED else ())
+        for part in requests if outcome != GRANTED else ():  # a new leader has refused them
+            cluster.unlock(part)
+        if thread > 0:
+            running.thread = thread
+        return answer
+
+    def acquire_for_session(self, space: Space, key: Hashable, mode: int, *, waits: bool = True) -> bool:
+        """Take a cluster-wide lock that outlasts transactions. The session must not hold it already."""
+        locks = self.manager.cluster or self.manager.local
+        self._used_for_session.add(locks)
+        return self._request(locks, LockRequest(self.owner, space, {key}, mode, waits, True))
+
+    def release_for_session(self, space: Space, key: Hashable, mode: int) -> None:
+        """Undo `acquire_for_session`."""
+        for locks in self._used_for_session:
+            locks.unlock(LockRequest(self.owner, space, {key}, mode, False, True))
+
+    def _request(self, locks: Locks, *requests: LockRequest) -> bool:
+        running, request = self._running, requests[0]
+        try:
+            thread = running.thread
+            if thread > 0 and locks is not self.manager.local:
+                running.shield()  # the call may use the node's replica and connections
+                answer = locks.acquire(*requests)
+                running.thread = thread
+            else:
+                answer = locks.acquire(*requests)
+            outcome = answer if isinstance(answer, int) else self._wait(locks, request, answer)
+        except BaseException:
+            for part in requests:
+                locks.unlock(part)
+            raise
+        finally:
+            self.awaited = None
+        for part in requests if outcome != GRANTED and (len(requests) > 1 or locks is self._local) else ():
+            locks.unlock(part)  # the first parts may be granted, or the table marked as contested
+        if outcome == DEADLOCK and not request.mode & IMPLICIT:
+            self.counters.deadlocks += 1
+            raise _deadlock("The transaction waits for a lock whose holder waits for this transaction.")
+        self.grants += outcome == GRANTED
+        return outcome == GRANTED
+
+    def _wait(self, locks: Locks, request: LockRequest, call: Call) -> object:
+        running, began = self._running, monotonic()
+        self.awaited = None if request.space == _NO_LOCK else (request, time())
+        self.on_wait()
+        ends = began + self.lock_timeout_s if request.waits and request.mode & EXPLICIT else inf
+        is_mixed = locks is self.manager.local and len(self._used) > 1
+        thread = running.thread
+        if thread > 0:
+            running.shield()  # other fibers use the thread meanwhile
+        with blocking():
+            while not call.wait(max(0.0, min(POLL_S, ends - monotonic()))):
+                self.check_cancelled()
+                if monotonic() >= ends:
+                    raise OperationalError(
+                        "canceling statement due to lock timeout", sqlstate=sqlstate.LOCK_NOT_AVAILABLE
+                    )
+                if is_mixed and monotonic() >= began + MIXED_WAIT_S:
+                    self.counters.deadlocks += 1
+                    raise _deadlock(f"The transaction has waited {MIXED_WAIT_S:g} s for a row of a node-local table.")
+                locks.poll(request)
+                if self.while_waiting is not None:
+                    self.while_waiting()
+        self.check_cancelled()
+        if thread > 0:
+            running.thread = thread
+        if isinstance(call.result, Error):
+            raise call.result
+        return call.result
+
+    def wait_for(self, call: Call) -> None:
+        """Wait for something other than a lock, until the statement is cancelled or times out."""
+        running, thread = self._running, self._running.thread
+        self.begin_statement()
+        if thread > 0:
+            running.shield()  # other fibers use the thread meanwhile
+        with blocking():
+            while not call.wait(POLL_S):
+                self.check_cancelled()
+        if thread > 0:
+            running.thread = thread
+
+    def pause(self) -> None:
+        """Let other sessions run for `POLL_S`."""
+        running, thread = self._running, self._running.thread
+        if thread > 0:
+            running.shield()  # other fibers use the thread meanwhile
+        with blocking():
+            Call().wait(POLL_S)
+        if thread > 0:
+            running.thread = thread
+            self.check_cancelled()
+
+    def check_cancelled(self) -> None:
+        """Raise an error if the statement was cancelled or has timed out, or the session has ended."""
+        if self.ended_by is not None:
+            raise self.ended_by
+        if self._is_cancelled or self._running.has_ended:
+            raise OperationalError(StatementCancelled.message, sqlstate=StatementCancelled.sqlstate)
+        if monotonic() >= self._statement_ends:
+            raise OperationalError(StatementTimedOut.message, sqlstate=StatementTimedOut.sqlstate)
+
+    def _unlock_from(self, position: int) -> None:
+        if self.position > position:
+            self._journal_thin_locks()
+        while len(self._journal) > position:
+            locks, request = self._journal.pop()
+            self._held.get((request.space, request.mode), set()).difference_update(request.keys)
+            locks.unlock(request)
+
+    def _unlock_some(self, position: int, choose: Callable[[LockRequest], set[Hashable]]) -> None:
+        """Release the chosen keys of the requests from a position on."""
+        self._journal_thin_locks()
+        for locks, request in self._journal[position:]:
+            if keys := choose(request):
+                self._held.get((request.space, request.mode), set()).difference_update(keys)
+                request.keys = request.keys - keys
+                locks.unlock(LockRequest(self.owner, request.space, keys, request.mode))
+
+    def _unlock_weak_from(self, length: int) -> None:
+        while len(self.weak) > length:
+            self.weak.popitem()
+        if self.contested or self._holder.registered:  # in this order; see `WeakLocks`
+            for request, cluster_wide in self.manager.weak.to_release(self._holder):
+                if not request.keys <= self._held.get((request.space, request.mode), set()):  # LOCK TABLE has it too
+                    ((cluster_wide and self.manager.cluster) or self._local).unlock(request)
+
+    def release(self) -> None:
+        """Release the transaction's locks."""
+        local, own = self._local, self._thin
+        if own.needs:
+            with local.mutex:
+                if own.copied:
+                    self._used.add(local)
+                    del own.needs[: own.copied]
+                for need in own.needs:
+                    local.thin.pop(need[0], None)
+                own.needs.clear()
+                own.copied = 0
+        self.weak.clear()
+        self.epoch = None
+        if self.postponed:
+            self.postponed, self._backoff = (), self._backoff // 2
+        if self.contested or self._holder.registered:
+            for _, cluster_wide in self.manager.weak.to_release(self._holder):
+                self._used.add((cluster_wide and self.manager.cluster) or local)
+        if self._used:
+            self._journal.clear()
+            self._held.clear()
+            for locks in tuple(self._used):
+                locks.release(self.owner)
+            self._used.clear()
+
+    @property
+    def may_block_close(self) -> bool:
+        """Whether releasing the locks needs a mutex that the current thread may hold. For destructors."""
+        is_locked = self._local.mutex.locked() or self.manager.weak.mutex.locked()
+        used = self._used | self._used_for_session
+        return is_locked or bool(self._holder.registered) or any(locks is not self._local for locks in used)
+
+    def close(self) -> None:
+        """Release all locks of the session."""
+        self.release()
+        self.manager.weak.holders.pop(self.owner, None)
+        self.manager.note_mode(self.owner, waits=False)
+        for locks in self._used_for_session:
+            locks.release(self.owner, session_ends=True)
+
+
+def _deadlock(detail: str) -> OperationalError:
+    return OperationalError(
+        "deadlock detected",
+        sqlstate=sqlstate.DEADLOCK_DETECTED,
+        detail=detail,
+        hint="Run the transaction again.",
+        retryable=True,
+    )

@@ -1,0 +1,330 @@
+"""Commits and rolls back a session's transactions."""
+
+import itertools
+from collections.abc import Sequence
+from functools import partial
+from time import perf_counter
+
+from exdbsql.cluster.replica.lock_epochs import locks_lost
+from exdbsql.cluster.threads import callbacks
+from exdbsql.commands.configuration.settings import Settings
+from exdbsql.commands.declared_cursors import ALL
+from exdbsql.common.cancellation import BUSY
+from exdbsql.engine.ddl.ddl_commits import is_repeatable
+from exdbsql.engine.ddl.rebase import rebase
+from exdbsql.engine.ddl.resolution import catch_up
+from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent
+from exdbsql.engine.txn.catalogs import Step
+from exdbsql.engine.txn.certification import WINDOW
+from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.triggers.deferred import fire_deferred
+from exdbsql.replication.replicator import goes_through_log
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.isolation_levels import REPEATABLE_READ
+from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
+from exdbsql.schema.model.table import REPLICATED
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.locking.coordination import SessionCoordination
+from exdbsql.session.statement_timer import StatementTimer
+from exdbsql.session.transactions.consistency import Consistency
+from exdbsql.session.transactions.read_committed import commit_again
+from exdbsql.session.transactions.transaction_block import TransactionBlock
+from exdbsql.session.transactions.transaction_modes import UNSPECIFIED
+
+
+class Committer:
+    """Ends the transactions of one session."""
+
+    def __init__(
+        self,
+        settings: Settings,
+        block: TransactionBlock,
+        locks: SessionCoordination,
+        guard: ConcurrencyGuard,
+        timer: StatementTimer,
+        consistency: Consistency,
+    ) -> None:
+        self.settings, self._block, self._locks, self._guard, self._timer = settings, block, locks, guard, timer
+        self._database, self._engine, self._consistency = locks.database, locks.database.engine, consistency
+        self._commits_wait = self._database.replication is not None or self._database.storage is not None
+
+    def commit(self) -> None:
+        """Commit the open transaction, if there is one; returns only if it is committed.
+
+        Raises:
+            OperationalError: a statement had failed (25P02); the transaction is rolled back.
+            Error: what :meth:`Database.commit` raises; the transaction is over.
+        """
+        block, running, timer = self._block, self._guard.running, self._timer
+        if running.thread or callbacks.inside or block.failed:
+            self._check_may_commit()
+        if block.cursors:
+            self._complete_cursors()
+        running.thread = BUSY
+        try:
+            timer.started = perf_counter() if timer.untimed_above or self._commits_wait else None
+            transaction = block.transaction
+            if (
+                transaction is None
+                or not transaction.is_plain
+                or transaction.has_savepoints
+                or transaction.deferred_events is not None
+                or block.cursors
+                or self.settings.before is not None
+                or block.modes.chosen is not UNSPECIFIED
+            ):
+                self.commit_block()
+                return
+            try:
+                try:
+                    self.commit_transaction(transaction)
+                except ConflictError as conflict:
+                    if transaction.log is None:
+                        raise
+                    commit_again(block, self.commit_transaction, conflict)
+            except BaseException:
+                block.rollback()
+                raise
+            # The block has no state besides its transaction, so this is all that `finish` would do.
+            block.transaction = None
+            block.is_explicit = False
+            block.started = 0.0
+            block.autocommitting = block.default_autocommit
+            if block.locks.active:
+                block.locks.end()
+        except Error as error:
+            self._guard.redact(error)
+            raise
+        finally:
+            running.thread = running.at_rest
+            if timer.started is not None:
+                timer.end("COMMIT")
+
+    def _check_may_commit(self) -> None:
+        self._guard.check_not_running("commit()")
+        if self._block.failed:
+            self._block.rollback()
+            raise OperationalError(
+                "the transaction was rolled back, because a statement in it had failed",
+                sqlstate=states.IN_FAILED_SQL_TRANSACTION,
+            )
+        if self._guard.running.thread:  # another thread has ended the session and rolled back its transaction
+            raise self._guard.why_not()
+
+    def _complete_cursors(self) -> None:
+        try:
+            for cursor in self._block.cursors_to_complete():
+                self._guard.run_cancellable(cursor.rows.load, ALL, ALL)
+        except BaseException:
+            self._block.rollback()
+            raise
+
+    def commit_block(self) -> None:
+        """Commit the block's transaction and end the block."""
+        self._guard.running.thread = BUSY
+        block = self._block
+        transaction = block.transaction
+        if transaction is not None and transaction.log is not None:
+            marks = len(self._locks.notifications.pending), len(self._locks.effects)
+            try:
+                try:
+                    self.fire_deferred(transaction)
+                    self._commit_any(transaction)
+                except ConflictError as conflict:
+                    commit_again(block, partial(self._commit_replayed, *marks), conflict)
+            except BaseException:
+                block.rollback()
+                raise
+            block.finish()
+            return
+        if transaction is not None and transaction.deferred_events is not None:
+            try:
+                self.fire_deferred(transaction)
+            except BaseException:
+                block.rollback()
+                raise
+        before, cursors = self.settings.before, block.cursors and block.held_cursors
+        transaction = block.take()
+        if transaction is not None:
+            try:
+                self._commit_any(transaction)
+            except BaseException:
+                block.locks.counters.rollbacks += 1
+                block.cursors = cursors
+                if before is not None:
+                    self.settings.go_back(before)
+                raise
+            finally:
+                if transaction.is_open:  # interrupted, or refused by a lock
+                    transaction.rollback()
+                    if block.early is not None:
+                        block.early.drop(block.early.take(transaction))
+                if block.locks.active:
+                    block.locks.end()
+        elif block.locks.active:
+            block.locks.end()
+
+    def fire_deferred(self, transaction: Transaction, at_commit: bool = True) -> None:
+        """Fire the deferred triggers, or those that are no longer deferred. They can be cancelled."""
+        if transaction.deferred_events is not None:
+            fire = partial(self._locks.run_routines, partial(fire_deferred, at_commit=at_commit), transaction)
+            self._guard.in_callers_context(self._guard.running.run, fire)
+
+    def _commit_replayed(self, notified: int, effects: int, transaction: Transaction) -> None:
+        """The replay has queued the deferred events again, so the effects of their last firing are undone."""
+        self._locks.notifications.rollback_to(notified)
+        self._locks.undo_effects(effects)
+        self.fire_deferred(transaction)
+        self.commit_transaction(transaction)
+
+    def _commit_any(self, transaction: Transaction) -> None:
+        """A transaction with only DDL is executed again after a conflict, so it commits if its statements are valid."""
+        if transaction.catalog is None:
+            self.commit_transaction(transaction)
+            return
+        if not is_repeatable(transaction):
+            self._commit_ddl(transaction)
+            return
+        steps = transaction.catalog.steps
+        for attempt in itertools.count(1):
+            try:
+                if attempt > 1:
+                    self._database.catch_up()
+                    transaction = self._in_place_of(transaction)
+                    transaction.open_snapshot()
+                self._commit_ddl(transaction, steps if attempt > 1 else ())
+                return
+            except ConflictError as conflict:
+                if self._locks.has_lost_locks or not self._locks.retries(conflict, attempt):
+                    raise
+            finally:
+                transaction.end()
+
+    def _commit_ddl(self, transaction: Transaction, steps: Sequence[Step] = ()) -> None:
+        """Execute `steps`, rehearse the commit (R15) and commit. Only the last cannot be cancelled."""
+
+        def prepare() -> None:
+            for step in steps:
+                transaction.execute_ddl(step.statement, step.text)
+            self._database.rehearse(transaction)
+
+        try:
+            self._locks.run_ddl(transaction, prepare)
+            self.commit_transaction(transaction)
+        finally:
+            if transaction.builds is not None:
+                transaction.builds.close()
+
+    def _in_place_of(self, former: Transaction) -> Transaction:
+        transaction = Transaction(self._engine, False, REPEATABLE_READ, former.given_values)
+        transaction.takes_locks, transaction.has_unlisted_reads = former.takes_locks, False
+        transaction.use_temporary(former.temporary)
+        return transaction
+
+    def _commit_notifying(self, transaction: Transaction) -> None:
+        self._locks.notifications.commit(self._locks.database_name, partial(self._consistency.commit, transaction))
+
+    def commit_transaction(self, transaction: Transaction) -> None:
+        """Every transaction of a session commits through this method. If it raises, the caller must roll back."""
+        locks = self._locks
+        try:
+            if transaction.later is not None:
+                transaction.catch_up()
+            if locks.guarded and (
+                not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
+            ):
+                self._lock(transaction)
+            if locks.epoch is not None:
+                self._check_epoch(transaction)
+            if not transaction.is_plain or self._commits_wait or (locks.active and locks.notifications.pending):
+                self._commit_with_steps(transaction)
+            elif transaction.by_table:
+                try:
+                    self._engine.commit_locally(transaction)
+                except IntegrityError as error:
+                    if was_looked_for(error, transaction.arbiters):  # as in `Database.commit`
+                        raise unique_conflict(error) from error
+                    raise
+            else:
+                transaction.end()
+        except ConflictError as conflict:
+            locks.lost(transaction, conflict)
+            raise
+        locks.counters.commits += 1
+
+    def _check_epoch(self, transaction: Transaction) -> None:
+        """Fail if the locks are lost. The log cannot fence a commit of node-local rows, so its node catches up first."""
+        if goes_through_log(transaction):
+            self._locks.require_quorum()
+        elif not self._locks.has_leader_locks:
+            return
+        elif transaction.has_writes:
+            self._locks.require_quorum()
+            self._database.catch_up()
+        if self._locks.has_lost_locks:
+            raise locks_lost()
+
+    def _lock(self, transaction: Transaction) -> None:
+        locks, catalog = self._locks, transaction.catalog
+        locks.before_commit(transaction)
+        if locks.verifies and (catalog is not None or REPLICATED in transaction.written_kinds):
+            locks.verify()
+        if catalog is not None:
+            self._database.require_quorum()
+            catch_up(self._engine, transaction, catalog)  # the table locks then stop writers only for the rest
+            if locks.waits and any(is_concurrent(step.statement) for step in catalog.steps):
+                for table_id, rejects_rows in indexed_tables(catalog.base, catalog.dictionary).items():
+                    if rejects_rows:
+                        locks.exclude_writers(transaction, table_id)
+            is_unlocked = locks.waits or all(is_concurrent(step.statement) for step in catalog.steps)
+            tables = () if is_unlocked else {*implied_locks(catalog.base, catalog.dictionary), *catalog.altered}
+            if is_unlocked and not locks.waits and self._engine.sends_keys:  # A write would abort a functional index.
+                tables = {one for one, altered in catalog.altered.items() if altered.store.functional_indexes}
+            locks.lock_catalog(tables)
+            if locks.waits and catalog.base is not self._engine.dictionary:
+                rebase(self._engine, transaction, catalog)
+
+    def _commit_with_steps(self, transaction: Transaction) -> None:
+        """Commit with the steps that notifications, temporary tables, disks and clusters add."""
+        temporary = self._block.temporary
+        before = temporary.catalog
+        if transaction.position < self._engine.head[1] - WINDOW // 2 and transaction.log is not None:
+            transaction.refresh()  # certification would find the snapshot too old
+        try:
+            if self._locks.notifications.pending:
+                temporary.commit(transaction, self._commit_notifying)
+            elif before is None and transaction.temporary is None and not self._consistency.everywhere:
+                self._commit_and_flush(transaction)
+            else:
+                temporary.commit(transaction, self._consistency.commit)
+        finally:
+            if temporary.catalog is not before:
+                try:
+                    self._block.definitions_changed()
+                except BaseException:  # interrupted: what is planned next must not see what was
+                    self._block.definitions_changed()
+                    raise
+
+    def _commit_and_flush(self, transaction: Transaction) -> None:
+        """Row locks end before a standalone flush, so that the writers of one row can share it.
+
+        Their next holder commits later in the same log, and its flush covers this commit.
+        """
+        locks, group, sync = self._locks, self._database.group_commit, self._consistency.sync
+        if group is None or not (sync and locks.active and transaction.is_plain) or locks.verifies:
+            self._database.commit(transaction, sync)
+            return
+        self._database.commit(transaction, False)
+        locks.release()
+        group.flush()
+
+    def rollback(self) -> None:
+        """Undo the open transaction, if there is one."""
+        self._guard.check_not_running("rollback()")
+        self._block.rollback()
+
+    def renew(self) -> None:
+        """Let go of the open transaction's snapshot, as `TransactionBlock.renew`."""
+        self._guard.check_not_running("rollback()")
+        self._block.renew()

@@ -1,0 +1,162 @@
+"""Implements the settings ``read_consistency`` and ``synchronous_commit``.
+
+read_consistency
+- ``local`` (default): a transaction reads this node's latest state, which may lag behind other nodes.
+- ``current``: before a statement resolves a name, the node applies all that any node has applied (R12). A read lease
+  usually makes this a comparison. A node that is cut off continues with its own state.
+- ``linearizable``: the same without leases. A node that is cut off refuses a snapshot for replicated tables. A snapshot
+  that several statements share counts as such.
+
+synchronous_commit
+- ``quorum`` (default): a commit returns when it is decided and applied on this node.
+- ``all``: a commit returns when all active nodes have applied it.
+- ``off``: like ``quorum``, but node-local writes (all writes in a standalone database) may be flushed shortly after the
+  commit returns. They survive a process crash immediately, and a machine crash after the flush.
+
+A statement catches up before its tables are known, so also for LOCAL and DISTRIBUTED ones. Standalone databases and
+detached nodes meet both guarantees without communication.
+"""
+
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.commands.configuration.settings import Settings
+from exdbsql.commands.definition_use import uses_definitions
+from exdbsql.common.notifications import Sent
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.errors import Error
+from exdbsql.schema.model.table import TableKind
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.transactions.transaction_block import TransactionBlock
+
+if TYPE_CHECKING:
+    from exdbsql.session.owner import SessionOwner
+
+NAMES: Final = ("read_consistency", "synchronous_commit")
+
+
+class Consistency:
+    """The read and commit guarantees of one session.
+
+    Attributes:
+        catches_up: statements wait until the node is current.
+        linearizable: they do not rely on a lease, and fail if the node is cut off.
+        is_ahead: the protocol has already caught up for the next statement, after that had arrived.
+        everywhere: a commit waits for all active nodes.
+        sync: a commit waits for the disk.
+    """
+
+    __slots__ = (
+        "_block",
+        "_database",
+        "_guard",
+        "_is_current",
+        "catches_up",
+        "everywhere",
+        "is_ahead",
+        "linearizable",
+        "sync",
+    )
+
+    def __init__(self, database: "SessionOwner", block: TransactionBlock, guard: ConcurrencyGuard) -> None:
+        self._database, self._block, self._guard = database, block, guard
+        self.catches_up = self.linearizable = self.is_ahead = self.everywhere = False
+        self._is_current = False
+        """Whether the node has caught up for the running statement, which has not taken its snapshot yet."""
+        self.sync = True
+
+    def refresh(self, settings: Settings) -> None:
+        """Apply changed settings."""
+        in_cluster = self._database.replication is not None
+        self.catches_up = in_cluster and settings.get("read_consistency") != "local"
+        self.linearizable = in_cluster and settings.get("read_consistency") == "linearizable"
+        self.everywhere = in_cluster and settings.get("synchronous_commit") == "all"
+        self.sync = settings.get("synchronous_commit") != "off"
+        self.is_ahead = self._is_current = False
+
+    def before_planning(self, sql: str) -> None:
+        """Catch up for a statement, unless it uses neither definitions nor rows. Requires `catches_up`."""
+        if self.is_ahead:
+            self.is_ahead = False
+        elif not self.is_current_by_lease() and uses_definitions(sql):
+            self.catch_up()
+
+    def is_current_by_lease(self) -> bool:
+        """Whether a statement may begin without catching up. Requires `catches_up`."""
+        self._is_current = self.has_lease()
+        return self._is_current
+
+    def has_lease(self) -> bool:
+        """Whether the node is current by its lease. Requires `catches_up`."""
+        replication = self._database.replication
+        assert replication is not None
+        return not self.linearizable and bool(replication.node.reads.is_current())
+
+    def catch_up(self) -> None:
+        """Wait until the node is current or cut off. A cancellation or `statement_timeout` fails the transaction.
+
+        A node that has never had its cluster's rows does not wait here. Its statements wait after planning, if at all.
+        """
+        if not (self._database.is_joining or self._block.failed or self._is_cut_off()):
+            self._is_current = self._guard.run_guarded(lambda *_: self._wait(), None, None) is None
+
+    def before_snapshot(self, *, uses_replicated: bool) -> None:
+        """Catch up for a snapshot if `before_planning` has not, as for a repeated attempt.
+
+        Raises:
+            NoQuorumError: the session is linearizable, and the node is cut off.
+        """
+        block, replication = self._block, self._database.replication
+        if self._is_current:
+            self._is_current = False
+            return
+        if not self.catches_up or replication is None:
+            return
+        is_its_own = block.autocommitting or block.modes.isolation == READ_COMMITTED
+        if not (uses_replicated if is_its_own else block.transaction is None):
+            return
+        if self.linearizable:
+            replication.wait_member()
+            error = self._wait()
+            if error is not None:
+                raise error
+        elif not (self._database.is_joining or replication.node.reads.is_current() or self._is_cut_off()):
+            self._wait()
+
+    def _is_cut_off(self) -> bool:
+        replication = self._database.replication
+        return replication is not None and bool(replication.node.reads.is_cut_off)
+
+    def _wait(self) -> Error | None:
+        """Wait until the node is current. Return the reason if it cannot be."""
+        replication = self._database.replication
+        if replication is None or replication.is_detached:
+            return None
+        call: Call = replication.node.reads.begin(by_lease=not self.linearizable)
+        if not call.done:
+            self._block.locks.wait_for(call)
+        return call.result if isinstance(call.result, Error) else None
+
+    def after_query(self) -> None:
+        """A statement has changed no rows, under autocommit: what it has taken of sequences is not given again after a crash.
+
+        Raises:
+            OperationalError: the disk refuses: :meth:`Storage.settle`.
+        """
+        if self.sync and self._database.group_commit is not None:
+            self._database.group_commit.flush(only_sequences=True)
+
+    def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
+        """Commit, and wait for as many nodes as the session asks for; errors as ``Database.commit``."""
+        replicated = self.everywhere and (
+            sent is not None or transaction.catalog is not None or TableKind.REPLICATED in transaction.written_kinds
+        )
+        self._database.commit(transaction, self.sync, sent)
+        if replicated:
+            self.after_replicated_commit()
+
+    def after_replicated_commit(self) -> None:
+        """Wait for all active nodes if the session asks for that."""
+        if self.everywhere and self._database.replication is not None:
+            self._database.replication.wait_applied_everywhere()

@@ -1,0 +1,438 @@
+"""The transaction state and savepoints of a session.
+
+A block is *implicit* if its first statement opened it (PEP 249), and *explicit* after BEGIN. As in PostgreSQL, the
+first statement takes the snapshot, so an explicit block may have no engine transaction yet. After an error, the block
+is *failed* until ROLLBACK or ROLLBACK TO SAVEPOINT.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from time import perf_counter
+
+from exdbsql.commands.configuration.settings import Settings, Values
+from exdbsql.commands.declared_cursors import OpenCursor
+from exdbsql.commands.syntax.control import Modes
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.discarded import report_discarded
+from exdbsql.engine.query.codegen.write_fast_path import LOGS
+from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.session_sequences import SessionValues
+from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction
+from exdbsql.replication.early_data import EarlyData
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.isolation_levels import SERIALIZABLE
+from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.session.locking.locks import NO_LOCKS, Mark, SessionLocks
+from exdbsql.session.transactions.temporary_tables import TemporaryTables
+from exdbsql.session.transactions.transaction_modes import UNSPECIFIED, TransactionModes
+
+
+@dataclass(slots=True)
+class NamedSavepoint:
+    """A named transaction position with its statement log length, settings, cursors and access mode."""
+
+    name: str
+    mark: Savepoint
+    statements: int
+    values: Values
+    cursors: frozenset[OpenCursor]
+    read_only: bool
+    locks: Mark
+
+
+class TransactionBlock:
+    """State of one session's transaction.
+
+    Attributes:
+        transaction: the engine's, or None where no statement has begun it.
+        autocommitting: each statement is a transaction of its own: autocommit, and no BEGIN. Kept, because every statement asks.
+        default_autocommit: the value of `autocommitting` outside a block.
+        early: sends rows while the transaction runs, where the node was told to; else None.
+        failed: a statement failed.
+        has_outer_statement: tells whether a statement is waiting for a routine. Its tables must then stay as they are.
+        is_replaying: whether READ COMMITTED is running earlier statements again.
+        procedure_commits: how often a procedure has ended a transaction. Its statement can then not run again.
+        started: the `perf_counter` value at its first timed statement, or 0.
+        modes: isolation level and read-only mode.
+        is_explicit: whether BEGIN opened it.
+        given_values: what nextval gave in the session.
+        definitions_changed: called when the session may see other definitions: DDL of the transaction was undone, or it is over.
+        dictionary: gives the definitions that the session sees.
+        temporary: the session's temporary tables.
+        cursors: the open cursors and named portals.
+        locks: the session's locks.
+    """
+
+    __slots__ = (
+        *(
+            "default_autocommit",
+            "_engine",
+            "_savepoints",
+            "_settings",
+            "autocommitting",
+            "cursors",
+            "definitions_changed",
+            "dictionary",
+            "early",
+            "has_outer_statement",
+            "is_replaying",
+            "procedure_commits",
+        ),
+        *(
+            "failed",
+            "given_values",
+            "is_explicit",
+            "locks",
+            "modes",
+            "start_times",
+            "started",
+            "temporary",
+            "transaction",
+        ),
+    )
+
+    def __init__(self, engine: Engine, settings: Settings, locks: SessionLocks, *, in_cluster: bool) -> None:
+        self._engine = engine
+        self.definitions_changed: Callable[[], None] = lambda: None
+        self.dictionary: Callable[[], Dictionary] = lambda: engine.dictionary
+        self.default_autocommit = False
+        self.is_explicit = False
+        self._savepoints: list[NamedSavepoint] = []
+        self.transaction: Transaction | None = None
+        self.autocommitting = False
+        self.early: EarlyData | None = None
+        self.failed = False
+        self.has_outer_statement: Callable[[], bool] = bool
+        self.is_replaying = False
+        self.procedure_commits = 0
+        self.started = 0.0
+        self.modes = TransactionModes(settings, in_cluster=in_cluster)
+        self.given_values = SessionValues()
+        self.start_times: StartTimes | None = None
+        self.locks = locks
+        self.given_values.locker = locks
+        self.temporary = TemporaryTables(engine)
+        self.cursors: dict[str, OpenCursor] = {}
+        self._settings = settings
+
+    @property
+    def is_open(self) -> bool:
+        """Whether there is a block, with or without a statement in it."""
+        return self.is_explicit or self.transaction is not None or self.has_savepoints
+
+    @property
+    def has_writes(self) -> bool:
+        """Whether it has changed something."""
+        transaction = self.transaction
+        return transaction is not None and (transaction.has_writes or bool(self.locks.notifications.pending))
+
+    @property
+    def temporary_catalog(self) -> PrivateCatalog | None:
+        """The temporary tables that the session sees."""
+        return self.temporary.catalog if self.transaction is None else self.transaction.temporary
+
+    @property
+    def has_savepoints(self) -> bool:
+        """Whether a savepoint is set."""
+        return bool(self._savepoints)
+
+    @property
+    def autocommit(self) -> bool:
+        """Whether statements outside an explicit block are transactions of their own."""
+        return self.default_autocommit
+
+    @autocommit.setter
+    def autocommit(self, value: bool) -> None:
+        if value == self.default_autocommit:
+            return
+        if self.is_open:
+            raise ProgrammingError(
+                "autocommit cannot change inside a transaction",
+                sqlstate=states.ACTIVE_SQL_TRANSACTION,
+                hint="commit or roll back first",
+            )
+        self.default_autocommit = value
+        self.take()  # what was set stays, and is not undone with a later transaction; SET TRANSACTION was for the one that has not come
+
+    def start(self) -> Transaction:
+        """An engine's transaction with the block's modes."""
+        modes = self.modes
+        if self.locks.losses is not None:
+            self.locks.before_snapshot()
+        if modes.isolation == SERIALIZABLE:
+            transaction = self._engine.begin(modes.read_only, SERIALIZABLE)
+            transaction.given_values = self.given_values
+        else:
+            given = self.given_values
+            transaction = Transaction(self._engine, modes.read_only, modes.isolation, given, not given.is_replica)
+        transaction.start_times = self.start_times
+        if not (self.autocommitting or self.is_explicit) and self.transaction is None:
+            self.started = perf_counter()
+        if modes.steps:
+            transaction.takes_locks = modes.waits
+            if modes.steps & LOGS and not self.autocommitting:
+                transaction.log = []
+        if self._savepoints:
+            transaction.has_savepoints = True
+        if self.temporary.catalog is not None:
+            transaction.use_temporary(self.temporary.catalog)
+        if modes.isolation != SERIALIZABLE:  # last, so that an interrupt cannot leak it
+            transaction.open_snapshot()
+        return transaction
+
+    def enter(self) -> Transaction:
+        """The block's transaction for its next statement, begun now if it was not."""
+        if self.transaction is None:
+            self.transaction = self.start()
+            if self.autocommitting and self.locks.in_routine:  # A procedure has ended the transaction of its statement.
+                self.transaction.began_at = datetime.now(UTC)
+        return self.transaction
+
+    def replace(self, transaction: Transaction, marks: Sequence[Savepoint]) -> None:
+        """Go on with another transaction in which the statements of the log ran again; `marks` lie between them."""
+        old, self.transaction = self.transaction, transaction
+        for savepoint in self._savepoints:
+            savepoint.mark = marks[savepoint.statements]._replace(deferral=savepoint.mark.deferral)
+        if old is not None:
+            self._undo(old)
+
+    def begin(self, modes: Modes) -> None:
+        """BEGIN: make the block explicit.
+
+        Raises:
+            NotSupportedError: an isolation level that this version does not keep.
+        """
+        if modes != UNSPECIFIED:
+            self.modes.choose(modes)
+        if not self.is_open:
+            self.started = perf_counter()
+        self.is_explicit = True
+        self.autocommitting = False
+
+    def begin_if_idle(self) -> bool:
+        """BEGIN without modes. Return False, with no effect, if a block is open."""
+        if self.is_explicit or self.transaction is not None or self._savepoints:
+            return False
+        self.is_explicit, self.autocommitting, self.started = True, False, perf_counter()
+        return True
+
+    def take(self, undo: bool = False) -> Transaction | None:
+        """End the block, and hand its transaction to whoever commits it or rolls it back; `undo`: what it has set, too."""
+        self.is_explicit = self.failed = False
+        self.started = 0.0
+        self.autocommitting = self.default_autocommit
+        if self._savepoints:
+            self._savepoints.clear()
+        if self._settings.before is not None:
+            self._settings.end_transaction(undo=undo)
+            self.modes.forget()
+        elif self.modes.chosen is not UNSPECIFIED:
+            self.modes.forget()
+        if self.cursors:
+            self._close_cursors()
+        transaction = self.transaction
+        self.transaction = None  # last, so that an interrupt does not lose it
+        if transaction is not None and (
+            transaction.catalog is not None or transaction.temporary is not self.temporary.catalog
+        ):
+            try:
+                self.definitions_changed()
+            except BaseException:  # interrupted: the transaction must not be lost, nor its definitions stay
+                transaction.rollback()
+                self.definitions_changed()
+                raise
+        return transaction
+
+    @property
+    def held_cursors(self) -> dict[str, OpenCursor]:
+        """Those of transactions that were committed."""
+        return {name: cursor for name, cursor in self.cursors.items() if cursor.held} if self.cursors else self.cursors
+
+    def cursors_to_complete(self) -> list[OpenCursor]:
+        """The cursors WITH HOLD whose remaining rows COMMIT must compute, because an error must undo the writes."""
+        pending = [one for one in self.cursors.values() if one.hold and not one.held and one.rows.is_pending]
+        return pending if pending and self.has_writes else []
+
+    def _close_cursors(self) -> None:
+        """Those WITH HOLD stay."""
+        self.cursors = {name: cursor for name, cursor in self.cursors.items() if cursor.hold}
+        for cursor in self.cursors.values():
+            cursor.held = True
+
+    def rollback(self, *, keeps_locks: bool = False) -> None:
+        """End the block and undo what it changed, settings and cursors included."""
+        if self.transaction is not None:
+            self.locks.counters.rollbacks += 1
+        self.cursors = self.held_cursors
+        self.finish(undo=True, keeps_locks=keeps_locks)
+
+    def renew(self) -> None:
+        """Let go of the snapshot of a transaction that has no changes and savepoints; its next statement takes another one."""
+        transaction, self.transaction = self.transaction, None
+        self.failed = self.failed and self.is_open
+        if transaction is not None:
+            self._undo(transaction)
+        if self.locks.active:
+            self.locks.end()
+
+    def finish(self, *, undo: bool = False, keeps_locks: bool = False) -> None:
+        """End the block; its transaction is rolled back unless it was committed, and `undo` what it has set."""
+        transaction = self.take(undo=undo)
+        if transaction is not None:
+            self._undo(transaction)
+        if self.locks.active and not keeps_locks:
+            self.locks.end()
+
+    def _undo(self, transaction: Transaction) -> None:
+        """Roll it back, unless it was committed; and nobody keeps what has gone ahead of it."""
+        transaction.rollback()
+        if self.early is not None:
+            self.early.drop(self.early.take(transaction))
+        if transaction.catalog is not None or self.temporary.changed_by(transaction):
+            report_discarded(self._engine, (transaction.catalog, transaction.temporary), (self.temporary.catalog,))
+
+    def fail(self) -> None:
+        """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
+        self.modes.checks_statements, self.modes.only_locks = True, False
+        if self.transaction is not None:
+            self.transaction.resume(None)  # a cancellation may have kept a routine from it
+        if self.autocommitting and self.transaction is not None:
+            self.rollback()
+        self.failed = self.is_open
+        if self.locks.active:
+            self.locks.rollback_to(self._savepoints[-1].locks if self._savepoints else NO_LOCKS)
+
+    def check_not_failed(self) -> None:
+        """Refuse a statement in a failed block.
+
+        Raises:
+            OperationalError: 25P02.
+        """
+        if self.failed:
+            raise OperationalError(
+                "current transaction is aborted, commands ignored until end of transaction block",
+                sqlstate=states.IN_FAILED_SQL_TRANSACTION,
+                hint="ROLLBACK, or ROLLBACK TO a savepoint",
+            )
+
+    def check_writable(self, what: str) -> None:
+        """Refuse a change in a read-only transaction.
+
+        Raises:
+            OperationalError: 25006.
+        """
+        if self.modes.read_only:
+            raise OperationalError(
+                f"cannot execute {what} in a read-only transaction", sqlstate=states.READ_ONLY_SQL_TRANSACTION
+            )
+
+    def set_modes(self, modes: Modes) -> None:
+        """SET TRANSACTION, and BEGIN within a transaction.
+
+        Raises:
+            OperationalError: another level, or READ WRITE in a read-only transaction, after a statement or savepoint (25001).
+            NotSupportedError: an isolation level that this version does not keep.
+        """
+        has_begun = self.transaction is not None or self.has_savepoints
+        is_another = modes.isolation not in (None, self.modes.isolation, self.modes.isolation_name)
+        if has_begun and (is_another or (modes.read_only is False and self.modes.read_only)):
+            raise OperationalError(
+                "the isolation level, and READ WRITE, must be set before any statement of the transaction",
+                sqlstate=states.ACTIVE_SQL_TRANSACTION,
+                hint="commit or roll back first",
+            )
+        read_only = self.modes.read_only if modes.read_only is None else modes.read_only
+        self.modes.choose(Modes(modes.isolation or self.modes.isolation_name, deferrable=modes.deferrable))
+        self._set_read_only(read_only)
+
+    def _set_read_only(self, value: bool) -> None:
+        self.modes.choose(Modes(read_only=value))
+        if self.transaction is not None:
+            self.transaction.is_read_only = value
+
+    # --- savepoints --------------------------------------------------------------------------------------------------
+
+    def set_savepoint(self, name: str) -> None:
+        """SAVEPOINT; a name may be set again, and hides the earlier one.
+
+        Raises:
+            OperationalError: there is no transaction to set it in (25P01).
+        """
+        if self.autocommitting:
+            raise _no_block("SAVEPOINT")
+        transaction = self.transaction  # where there is none yet, the snapshot is left to the first statement
+        self._savepoints.append(self.savepoint(transaction, name))
+
+    def savepoint(self, transaction: Transaction | None, name: str = "") -> NamedSavepoint:
+        """The argument for `go_back`."""
+        return NamedSavepoint(
+            name,
+            Savepoint(0, temporary=self.temporary.catalog) if transaction is None else transaction.savepoint(),
+            len(transaction.log or ()) if transaction else 0,
+            self._settings.values,
+            frozenset(self.cursors.values()),
+            self.modes.read_only,
+            self.locks.mark(),
+        )
+
+    def held_sizes(self) -> Iterator[int]:
+        """Estimates of the bytes in each savepoint and each setting."""
+        for savepoint in self._savepoints:
+            yield len(savepoint.name)
+        yield from self._settings.held_sizes(savepoint.values for savepoint in self._savepoints)
+
+    def release(self, name: str) -> None:
+        """RELEASE: forget the savepoint and all later ones.
+
+        Raises:
+            ProgrammingError: there is none of that name (3B001).
+        """
+        position = self._find(name)
+        if self.modes.read_only is not self._savepoints[position].read_only:  # the mode ends with the subtransaction
+            self._set_read_only(self._savepoints[position].read_only)
+        del self._savepoints[position:]
+
+    def rollback_to(self, name: str) -> None:
+        """ROLLBACK TO: undo what came after the savepoint, which stays; a failed block goes on.
+
+        Raises:
+            ProgrammingError: there is none of that name (3B001).
+        """
+        position = self._find(name)
+        savepoint = self._savepoints[position]
+        transaction = self.transaction
+        self.go_back(transaction, savepoint)
+        if transaction is not None and transaction.log is not None:
+            del transaction.log[savepoint.statements :]
+        del self._savepoints[position + 1 :]
+        self.failed = False
+
+    def go_back(self, transaction: Transaction | None, savepoint: NamedSavepoint) -> None:
+        """Undo the changes, locks, settings and cursors since a savepoint."""
+        if transaction is not None:
+            catalog, temporary = transaction.catalog, transaction.temporary
+            transaction.rollback_to(savepoint.mark)
+            if transaction.catalog is not catalog or transaction.temporary is not temporary:
+                self.definitions_changed()
+                report_discarded(self._engine, (catalog, temporary), (transaction.catalog, transaction.temporary))
+        if self.modes.read_only is not savepoint.read_only:
+            self._set_read_only(savepoint.read_only)
+        self.locks.rollback_to(savepoint.locks)
+        self._settings.go_back(savepoint.values)
+        self.cursors = {name: cursor for name, cursor in self.cursors.items() if cursor in savepoint.cursors}
+
+    def _find(self, name: str) -> int:
+        if self.autocommitting:
+            raise _no_block("a savepoint")
+        for position in range(len(self._savepoints) - 1, -1, -1):
+            if self._savepoints[position].name == name:
+                return position
+        raise ProgrammingError(f'savepoint "{name}" does not exist', sqlstate=states.INVALID_SAVEPOINT)
+
+
+def _no_block(what: str) -> OperationalError:
+    return OperationalError(
+        f"{what} can only be used in transaction blocks", sqlstate=states.NO_ACTIVE_SQL_TRANSACTION, hint="BEGIN first"
+    )
