@@ -13,6 +13,7 @@ from itertools import product
 from statistics import median
 
 import psycopg
+from delayed_network import DelayedNetwork
 from postgres_server import find_binaries
 from report import cluster_name, comparison, report, skip
 from servers import exdbsql_nodes, postgresql, run_together, version_of
@@ -20,6 +21,11 @@ from servers import exdbsql_nodes, postgresql, run_together, version_of
 SCRIPTS = {"Select-only": "select-only", "TPC-B": "tpcb-like"}
 BALANCES = """SELECT (SELECT sum(abalance) FROM pgbench_accounts), (SELECT sum(tbalance) FROM pgbench_tellers),
     (SELECT sum(bbalance) FROM pgbench_branches), (SELECT coalesce(sum(delta), 0) FROM pgbench_history)"""
+
+
+def find_pgbench() -> str:
+    # Debian's pgbench on the PATH is a Perl script, whose start would take time from the other processes.
+    return shutil.which("pgbench", path=find_binaries()) or shutil.which("pgbench") or skip("pgbench is not installed")
 
 
 def rate(command: Sequence[object], urls: Sequence[str], clients: int) -> float:
@@ -41,10 +47,7 @@ def check_balances(url: str) -> None:
 
 def measure(servers: Sequence[Sequence[str]], options: argparse.Namespace) -> dict[str, list[float]]:
     """Return the median rate of each server, by workload."""
-    # Debian's pgbench on the PATH is a Perl script, whose start would take time from the other processes.
-    program = (
-        shutil.which("pgbench", path=find_binaries()) or shutil.which("pgbench") or skip("pgbench is not installed")
-    )
+    program = find_pgbench()
     for urls in servers:
         run_together([[program, "-i", "-s", options.scale, urls[-1]]])
         for url in urls:
@@ -65,14 +68,20 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--flush", action="store_true", help="flush commits to disk, and run only prepared TPC-B")
     parser.add_argument("--nodes", type=int, nargs="+", default=[1, 3], help="sizes of the clusters")
+    parser.add_argument("--cluster", action="store_true", help="run one node as a cluster instead of standalone")
+    parser.add_argument("--standbys", type=int, default=0, help="PostgreSQL's synchronous standbys (remote_apply)")
+    parser.add_argument("--delay-ms", type=float, default=0, help="time added to a round trip between servers")
     parser.add_argument("--clients", type=int, nargs="+", default=[1, 8])
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=int, default=1, help="length of one run")
     parser.add_argument("--scale", type=int, default=1, help="pgbench's scale factor")
     options = parser.parse_args()
     with ExitStack() as stack:
-        servers = [stack.enter_context(postgresql(options.flush))]
-        servers += [stack.enter_context(exdbsql_nodes(count, options.flush)) for count in options.nodes]
+        network = stack.enter_context(DelayedNetwork(options.delay_ms / 1000)) if options.delay_ms else None
+        servers = [stack.enter_context(postgresql(options.flush, options.standbys, network))]
+        for count in options.nodes:
+            nodes = exdbsql_nodes(count, options.flush, cluster=options.cluster, network=network)
+            servers.append(stack.enter_context(nodes))
         method = (
             f"pgbench at scale {options.scale}, beside {version_of(servers[0][0])}. "
             f"Medians of {options.rounds} interleaved rounds of {options.seconds} s."

@@ -22,9 +22,12 @@ class ServerNotFound(Exception):
 
 
 class PostgresServer:
-    """Starts a server; `address` is what a driver connects to. With a `port`, that is TCP on loopback."""
+    """Starts a server; `address` is what a driver connects to. With a `port`, that is TCP on loopback.
 
-    def __init__(self, port: int | None = None, settings: Sequence[str] = ()) -> None:
+    With `primary_port`, the server is a streaming standby of the server on that port.
+    """
+
+    def __init__(self, port: int | None = None, settings: Sequence[str] = (), primary_port: int = 0) -> None:
         binaries = find_binaries()
         self._as = unprivileged_user()
         self._folder = Path(tempfile.mkdtemp(prefix="pgbench", dir="/tmp"))
@@ -33,8 +36,12 @@ class PostgresServer:
         data = self._folder / "data"
         where = f"host={self._folder}" if port is None else f"host=127.0.0.1 port={port}"
         self.address = f"{where} dbname=postgres user=bench"
+        if primary_port:
+            program, arguments = "pg_basebackup", ["-h", "127.0.0.1", "-p", str(primary_port), "-R", "-c", "fast"]
+        else:
+            program, arguments = "initdb", ["-A", "trust", "-E", "UTF8", "--locale=C"]
         made = subprocess.run(
-            [binaries / "initdb", "-D", data, "--no-sync", "-A", "trust", "-U", "bench", "-E", "UTF8", "--locale=C"],
+            [binaries / program, "-D", data, "--no-sync", "-U", "bench", *arguments],
             capture_output=True,
             text=True,
             check=False,
@@ -43,7 +50,7 @@ class PostgresServer:
         )
         if made.returncode:
             shutil.rmtree(self._folder, ignore_errors=True)
-            raise ServerNotFound(f"initdb says {made.stderr.strip() or made.returncode}")
+            raise ServerNotFound(f"{program} says {made.stderr.strip() or made.returncode}")
         options = [part for setting in (*_SETTINGS, *settings) for part in ("-c", setting)]
         if port is not None:
             options += ["-h", "127.0.0.1", "-p", str(port)]

@@ -31,9 +31,15 @@ class Section(NamedTuple):
     smallest: str
 
 
+STANDBYS = "pgbench.py --flush --nodes 3 --standbys 2 --scale 4 --clients 3 12"
 SECTIONS = {
     "pgbench": Section("pgbench.py", "--rounds 1 --clients 8"),
     "flushed": Section("pgbench.py --flush", "--rounds 1 --clients 1"),
+    "single": Section("pgbench.py --nodes 1 --cluster --scale 4 --rounds 3", "--scale 1 --rounds 1 --clients 8"),
+    "standbys": Section(STANDBYS, "--scale 1 --rounds 1 --clients 3"),
+    "delayed": Section(f"{STANDBYS} --delay-ms 2", "--scale 1 --rounds 1 --clients 3"),
+    "calls": Section("calls.py", "--transactions 20"),
+    "round-trips": Section("round_trips.py", "--rounds 1"),
     "sysbench": Section("sysbench.py", "--rounds 1 --seconds 1 --threads 1"),
     "django": Section("django_requests.py", "--rounds 2"),
     "memory": Section("memory.py", "--rows 20000"),
@@ -56,6 +62,8 @@ HEADLINES = [
     Headline("pgbench, select-only", "PostgreSQL", "pgbench", ": Select-only"),
     Headline("pgbench, TPC-B", "PostgreSQL", "pgbench", ": TPC-B"),
     Headline("pgbench, TPC-B with flushed commits", "PostgreSQL", "flushed"),
+    Headline("pgbench, TPC-B with flushed commits", "PostgreSQL with standbys", "standbys"),
+    Headline("The same with 2 ms between servers", "PostgreSQL with standbys", "delayed"),
     Headline("sysbench OLTP", "Galera", "sysbench"),
     Headline("Django requests", "PostgreSQL", "django", "^Median"),
     Headline("Django requests, first round", "PostgreSQL", "django", "^First"),

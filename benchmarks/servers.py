@@ -10,6 +10,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import psycopg
+from delayed_network import DelayedNetwork
 from postgres_server import PostgresServer, ServerNotFound, find_binaries
 from report import skip
 
@@ -58,27 +59,50 @@ def until(succeeds: Callable[[], object], is_hopeless: Callable[[], object] = bo
 
 
 @contextmanager
-def postgresql(flush: bool = False) -> Iterator[list[str]]:
+def postgresql(flush: bool = False, standbys: int = 0, network: DelayedNetwork | None = None) -> Iterator[list[str]]:
+    """Yield only the primary's URL. A commit returns when all standbys have applied it."""
     try:
         find_binaries()
     except ServerNotFound as error:
         skip(str(error))
-    (port,) = free_ports(1)
-    server = PostgresServer(port, ["fsync=on", "synchronous_commit=on", "full_page_writes=on"] if flush else [])
-    try:
+    port, relay_port = free_ports(2)
+    if network:
+        network.forward(relay_port, port)
+    settings = ["fsync=on", "synchronous_commit=on", "full_page_writes=on"] if flush else []
+    if standbys:
+        settings += ["synchronous_commit=remote_apply", f"synchronous_standby_names={standbys} (*)"]
+    with ExitStack() as stack:
+        stack.callback(PostgresServer(port, settings).stop)
+        for _ in range(standbys):
+            stack.callback(PostgresServer(None, settings, primary_port=relay_port if network else port).stop)
         yield [f"postgresql://bench@127.0.0.1:{port}/postgres"]
-    finally:
-        server.stop()
 
 
 @contextmanager
-def exdbsql_nodes(count: int, flush: bool = False, tls: bool = False) -> Iterator[list[str]]:
+def exdbsql_nodes(
+    count: int,
+    flush: bool = False,
+    tls: bool = False,
+    *,
+    cluster: bool = False,
+    network: DelayedNetwork | None = None,
+    program: Sequence[str] = ("-m", "exdbsql"),
+) -> Iterator[list[str]]:
     """Run `exdbsql serve` with the default settings, in memory or on disk. The leader's URL comes last.
 
-    With `tls`, clients verify the server's certificate and need a password.
+    Args:
+        tls: whether clients verify the server's certificate and need a password.
+        cluster: whether a single node is a cluster of one instead of a standalone server.
+        network: carries the messages between the nodes.
+        program: the arguments with which Python runs exdbsql's command line.
     """
-    ports = free_ports(2 * count)
-    members = ", ".join(f'{{ addr = "127.0.0.1:{port}" }}' for port in ports[count:])
+    ports = free_ports(3 * count)
+    bound = dialed = ports[count : 2 * count]
+    if network:
+        dialed = ports[2 * count :]
+        for port, target in zip(dialed, bound, strict=True):
+            network.forward(port, target)
+    members = ", ".join(f'{{ addr = "127.0.0.1:{port}" }}' for port in dialed)
     urls = [f"postgresql://exdb@127.0.0.1:{port}/bench" for port in ports[:count]]
     with TemporaryDirectory(prefix="bench") as folder, ExitStack() as stack:
         Path(folder, "empty.sql").touch()
@@ -89,16 +113,17 @@ def exdbsql_nodes(count: int, flush: bool = False, tls: bool = False) -> Iterato
             security = 'admin_password = "bench"\nssl_cert_file = "node.crt"\nssl_key_file = "node.key"\n'
         for node in range(count):
             config = Path(folder, f"node{node}.toml")
+            section = f'[cluster]\nnodeId = {node}\nnodes = [{members}]\nlisten = "127.0.0.1:{bound[node]}"\n'
             config.write_text(
                 f'[database]\nname = "bench"\nschema = "empty.sql"\nis_disk = {str(flush).lower()}\n'
                 f'state_dir = "state{node}"\n[sql]\nlisten = "127.0.0.1:{ports[node]}"\n{security}'
-                + (f"[cluster]\nnodeId = {node}\nnodes = [{members}]\n" if count > 1 else "")
+                + (section if cluster or count > 1 else "")
             )
-            command = [sys.executable, "-m", "exdbsql", "serve", "-c", str(config)]
+            command = [sys.executable, *program, "serve", "-c", str(config)]
             servers.append(stack.enter_context(child(command, config.with_suffix(".log"))))
             stack.callback(servers[-1].kill)
         until(lambda: [_commit(url) for url in urls], lambda: any(one.poll() is not None for one in servers))
-        yield sorted(urls, key=_is_leader) if count > 1 else urls
+        yield sorted(urls, key=is_leader) if count > 1 else urls
 
 
 def native_url(url: str) -> str:
@@ -123,7 +148,7 @@ def _commit(url: str) -> None:
         connection.execute("CREATE TABLE IF NOT EXISTS started (id integer PRIMARY KEY); DROP TABLE started")
 
 
-def _is_leader(url: str) -> bool:
+def is_leader(url: str) -> bool:
     with psycopg.connect(url, autocommit=True) as connection:
         state = dict(connection.execute("SHOW CLUSTER").fetchall())
     return bool(state["role"] == "leader")
