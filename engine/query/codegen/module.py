@@ -29,6 +29,7 @@ class Module(Namespace):
         folds: whether it may compute constants before its loops.
         defers: whether work waits for its first use (`deferral`).
         deferred: the definitions of that work, which precede the lines of the root.
+        subqueries: the source of each deferred subquery. Unlike `hoisted`, it is valid in the whole function.
         common_tables: the source of the rows of each uncorrelated common table expression.
         scanned: the tables of relations, as far as they are compiled.
         pipelined: the plan nodes that produce their rows on demand.
@@ -43,6 +44,7 @@ class Module(Namespace):
     folds: bool = False
     defers: bool = False
     deferred: list[list[str]] = field(default_factory=list)
+    subqueries: dict[Any, str] = field(default_factory=dict)
     common_tables: dict[int, str] = field(default_factory=dict)
     hoisted: dict[Any, str] = field(default_factory=dict)
     scanned: dict[int, str] = field(default_factory=dict)

@@ -42,6 +42,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import differs_per_call, needs_guard
+from exdbsql.engine.query.rules.join_keys import keys_as_conditions
 from exdbsql.engine.query.runtime.pipelines import Spool
 from exdbsql.schema.base.recursion import recursive
 
@@ -178,7 +179,7 @@ class StreamCompiler:
             return self._full_join(plan, frame)
         left = self.stream(plan.left, frame, once=once)
         if plan.kind == "inner" and (not left or _depends(plan.right, provided_rels(plan.left))):
-            keys = self._key_conditions(plan)
+            keys = keys_as_conditions(plan)
             right = self._inner_loops(plan.right, frame)
             return left + right + self.conditions((*keys, *plan.conditions), frame)
         if _depends(plan.right, provided_rels(plan.left)):
@@ -187,7 +188,7 @@ class StreamCompiler:
         conditions = self.conditions(plan.conditions, frame)
         if _matches_one(plan):
             if plan.kind == "left":
-                nulls = f"{self._nulls(plan.right)}[0]"
+                nulls = f"{self.nulls(plan.right)}[0]"
                 return [*left, f"for {pattern} in ({found.removesuffix(')')}, {nulls}),)"]
             if "," not in pattern:
                 return [*left, f"for {pattern} in ({found},)", f"if {pattern} is not None", *conditions]
@@ -198,9 +199,9 @@ class StreamCompiler:
             return [*left, f"for {pattern} in {found}", *conditions]
         if plan.left_keys and not conditions:
             found = found.removesuffix(", EMPTY)") + ")"
-            return [*left, f"for {pattern} in {found} or {self._nulls(plan.right)}"]
+            return [*left, f"for {pattern} in {found} or {self.nulls(plan.right)}"]
         inner = f"[{_tuple(pattern)} for {pattern} in {found} {' '.join(conditions)}]"
-        code = f"{inner} or {self._nulls(plan.right)}"
+        code = f"{inner} or {self.nulls(plan.right)}"
         parts = (plan.conditions, plan.left_keys)
         left_frame = Frame(
             self.module, frame.lines, {r: v for r, v in frame.env.items() if r not in provided_rels(plan.right)}
@@ -224,21 +225,16 @@ class StreamCompiler:
         frame.define(name, arguments, body, f"({_tuple(pattern)} {self.joined(clauses)})")
         return [f"for {pattern} in {name}({', '.join(arguments)})"]
 
-    def _key_conditions(self, plan: Join) -> list[Expr]:
-        from exdbsql.engine.query.rules.join_keys import keys_as_conditions
-
-        return keys_as_conditions(plan)
-
     def _dependent_left(self, plan: Join, frame: Frame) -> list[str]:
         outer = dict(frame.env)
         right = self._inner_loops(plan.right, frame)
-        conditions = self.conditions((*self._key_conditions(plan), *plan.conditions), frame)
+        conditions = self.conditions((*keys_as_conditions(plan), *plan.conditions), frame)
         pattern = self.pattern(plan.right, frame)
         if (
             right[1:] == [f"if {pattern} is not None"] and right[0].endswith(",)") and not conditions
         ):  # a row by its key
-            return [f"{right[0].removesuffix(',)')} or {self._nulls(plan.right)}[0],)"]
-        code = f"[{_tuple(pattern)} {' '.join(with_yield_points([*right, *conditions]))}] or {self._nulls(plan.right)}"
+            return [f"{right[0].removesuffix(',)')} or {self.nulls(plan.right)}[0],)"]
+        code = f"[{_tuple(pattern)} {' '.join(with_yield_points([*right, *conditions]))}] or {self.nulls(plan.right)}"
         parts = (plan.right, plan.conditions, plan.left_keys)
         return [f"for {pattern} in {self.iterable(code, parts, Frame(self.module, frame.lines, outer))}"]
 
@@ -291,7 +287,7 @@ class StreamCompiler:
         """Widths of the relations that a stream provides, by relation number."""
         return relation_widths(plan)
 
-    def _nulls(self, plan: Plan) -> str:
+    def nulls(self, plan: Plan) -> str:
         """Source of one row of NULLs for each relation of a side, in a tuple."""
         rows = [(None,) * width for width in relation_widths(plan)]
         value = (rows[0],) if len(rows) == 1 else (tuple(rows),)
@@ -310,7 +306,7 @@ class StreamCompiler:
             compiler = self.expressions(frame)
             test = " and ".join(compiler.true(c) for c in plan.conditions)
             condition = self._function([sides[0][1], sides[1][1]], test, frame)
-        nulls = ", ".join(f"{self._nulls(side)}[0]" for side in (plan.left, plan.right))
+        nulls = ", ".join(f"{self.nulls(side)}[0]" for side in (plan.left, plan.right))
         pairs = self.module.name("pairs")
         arguments = [sides[0][0], sides[1][0], *lambdas, condition, f"({nulls})"]
         frame.add(f"{pairs} = full_join({', '.join(arguments)})")

@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.column_scan import column_scan, enter
-from exdbsql.engine.query.codegen.deferral import computed_once
+from exdbsql.engine.query.codegen.deferral import computed_once, must_wait
 from exdbsql.engine.query.codegen.memo import remembered
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, indented
 from exdbsql.engine.query.codegen.scans import key_of
@@ -62,10 +62,13 @@ class SubqueryCompiler:
         Relation numbers tell two subqueries of the same text apart. Without FROM, only their identity does.
         """
         is_known_by_value = any(isinstance(node, RELATIONS) for node in walk(plan)) or gives_the_same(plan)
-        key = wish, plan, is_known_by_value or id(plan)
-        if key not in self.module.hoisted:
-            self.module.hoisted[key] = computed_once(self.module, work, wish, code)
-        return self.module.hoisted[key]
+        return self._shared((wish, plan, is_known_by_value or id(plan)), work, wish, code)
+
+    def _shared(self, key: object, work: object, wish: str, code: Callable[[Frame], str]) -> str:
+        known = self.module.subqueries if must_wait(self.module, work) else self.module.hoisted
+        if key not in known:
+            known[key] = computed_once(self.module, work, wish, code)
+        return known[key]
 
     def _correlated(self, plan: Plan, frame: Frame, wish: str, result: Callable[[Frame], str]) -> str:
         """The call of a function of the outer rows."""
@@ -77,7 +80,7 @@ class SubqueryCompiler:
             place.define(name, arguments, body, result(body))
             return name
 
-        return f"{computed_once(self.module, plan, wish, function)}({', '.join(arguments)})"
+        return f"{self._shared((wish, plan, id(plan)), plan, wish, function)}({', '.join(arguments)})"
 
     def scalar(self, expr: ScalarSubquery, frame: Frame) -> str:
         """The value of a scalar subquery."""

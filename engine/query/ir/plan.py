@@ -9,7 +9,7 @@ paths and join methods are attributes that the optimizer sets, so logical and ph
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from dataclasses import fields, replace
 from itertools import chain
 from operator import attrgetter, is_
@@ -116,6 +116,7 @@ class Scan(Plan):
     """The rows of a table that pass `filters`, as relation `rel`. `access` is None for a full scan.
 
     With `keyed`, each row ends with the hidden key of a table without a primary key.
+    `ensured` has the conditions that `access` guarantees. Only a recheck evaluates them, so `walk` omits them.
     """
 
     rel: int
@@ -125,6 +126,14 @@ class Scan(Plan):
     filters: tuple[Expr, ...] = ()
     access: Access | None = None
     keyed: bool = False
+    ensured: tuple[Expr, ...] = ()
+
+    def by(self, access: Access, ensured: Container[Expr]) -> Scan:
+        """The scan with an access path that guarantees some of its filters."""
+        filters, absorbed = list[Expr](), list[Expr]()
+        for one in self.filters:
+            (absorbed if one in ensured else filters).append(one)
+        return Scan(self.rel, self.table, self.alias, self.width, tuple(filters), access, self.keyed, tuple(absorbed))
 
 
 @immutable
@@ -589,7 +598,7 @@ def _walk_on_demand(todo: list[Any]) -> Iterator[Any]:
         if isinstance(item, tuple):
             todo.extend(reversed(item))
             continue
-        names = CHILD_FIELDS.get(type(item))
+        names = _WALKED_FIELDS.get(type(item))
         if names is not None:
             yield item
             todo.extend([getattr(item, name) for name in reversed(names)])
@@ -674,7 +683,8 @@ _SMALL_TREE: Final = 200
 _PLANS: Final = frozenset(_all_classes(Plan))
 _LEAVES: Final = frozenset(CHILD_FIELDS) - HOLDERS
 _LEAF_EXPRESSIONS: Final = _LEAVES - _PLANS
-_CHILDREN: Final = {cls: attrgetter(*names) for cls, names in CHILD_FIELDS.items() if names}
+_WALKED_FIELDS: Final = CHILD_FIELDS | {Scan: ("filters", "access")}
+_CHILDREN: Final = {cls: attrgetter(*names) for cls, names in _WALKED_FIELDS.items() if names}
 
 # The comparison and hash methods that dataclasses generate recurse over the whole tree.
 for _holder in HOLDERS - {tuple}:

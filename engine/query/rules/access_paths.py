@@ -112,17 +112,11 @@ def choose(scan: Scan, statistics: Statistics) -> Scan:
     if path is not None and outer and not used_rels(path.access):
         path = None  # the same rows again for each row outside: those of one hash table are fewer
     if path is not None:
-        return with_path(scan, path)
+        return scan.by(path.access, path.ensured)
     if not outer:
         return scan
     access = HashAccess(tuple(outer), tuple(value for _, value in outer.values()))
-    ensured = {condition for condition, _ in outer.values()}
-    return replace(scan, access=access, filters=tuple(f for f in scan.filters if f not in ensured))
-
-
-def with_path(scan: Scan, path: Path) -> Scan:
-    """The scan by an access path."""
-    return replace(scan, access=path.access, filters=tuple(f for f in scan.filters if f not in path.ensured))
+    return scan.by(access, {condition for condition, _ in outer.values()})
 
 
 def best_path(scan: Scan, conditions: Conditions, statistics: Statistics) -> Path | None:
@@ -238,9 +232,9 @@ def _index_join(join: Join, rows: Rows, statistics: Statistics) -> Join:
     path = best_path(probe, Conditions.of(probe, statistics), statistics)
     if path is None or not path.used.intersection(equal) or not _is_cheaper(join, right, path, rows, statistics):
         return join
-    filters = tuple(f for f in right.filters if f not in path.ensured)
+    probe = replace(right, filters=(*right.filters, *(c for c in equal if c in path.ensured)))
     rest = tuple(c for c in join.conditions if c not in path.ensured)
-    return replace(join, right=replace(right, access=path.access, filters=filters), conditions=rest)
+    return replace(join, right=probe.by(path.access, path.ensured), conditions=rest)
 
 
 def _is_cheaper(join: Join, right: Scan, path: Path, rows: Rows, statistics: Statistics) -> bool:

@@ -177,8 +177,7 @@ def _ordered(
             return None
         stream = led[0]
         scan = leading_scan(stream) or scan
-    new = replace(scan, access=access, filters=tuple(f for f in scan.filters if f not in ensured))
-    return replace(project, child=_with_leading(stream, new, wanted, statistics))
+    return replace(project, child=_with_leading(stream, scan.by(access, ensured), wanted, statistics))
 
 
 def _first_sorted_scan(stream: Plan, order: list[tuple[Expr, OrderColumn]]) -> Scan | None:
@@ -402,7 +401,6 @@ def _first_value(scan: Scan, value: Expr, descending: bool, statistics: Statisti
             continue
         if value.nullable and access.low is None and access.high is None:
             access = replace(access, nulls=False)
-        filters = tuple(f for f in scan.filters if f not in ensured)
-        first = Project(replace(scan, access=access, filters=filters), (value,), columns, 1)
+        first = Project(scan.by(access, ensured), (value,), columns, 1)
         return Limit(first, Const(BIGINT, False, 1), None)
     return None

@@ -1,0 +1,59 @@
+"""Generates the test that rows still match a query after a lock wait, like PostgreSQL's EvalPlanQual.
+
+The test reads one row of each relation, and never searches for other join partners. Subqueries in conditions read the
+statement's snapshot, and share their results with the main evaluation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from exdbsql.engine.query.codegen.module import Frame, indented
+from exdbsql.engine.query.codegen.streams import StreamCompiler
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import Filter, Join, Plan, ProjectSet, Scan
+from exdbsql.engine.query.rules.join_keys import keys_as_conditions
+from exdbsql.schema.base.recursion import recursive
+
+
+def recheck(streams: StreamCompiler, plan: Plan, frame: Frame) -> str:
+    """Source of the test that the rows in `frame.env` still belong to a stream, which is already compiled.
+
+    `frame` is the body of a function. The lines added to it set the nullable side of a failed outer join to NULLs.
+    Lines may also be added to the module's root, so the function must be defined afterwards.
+    """
+    return _tested(streams, plan, frame, "True")
+
+
+@recursive
+def _tested(streams: StreamCompiler, plan: Plan, frame: Frame, test: str) -> str:
+    """Extend `test` by the conditions of a stream, in the order in which the stream evaluates them."""
+    match plan:
+        case Scan():
+            return _with(streams, (*plan.ensured, *plan.filters), frame, test)
+        case Filter(is_one_time=True) | ProjectSet():
+            return _tested(streams, plan.child, frame, test)
+        case Filter():
+            return _with(streams, plan.conditions, frame, _tested(streams, plan.child, frame, test))
+        case Join(kind="inner"):
+            return _matched(streams, plan, frame, _tested(streams, plan.left, frame, test))
+        case Join(kind="left"):
+            holds = frame.assign("holds", _tested(streams, plan.left, frame, test))
+            side, nulls = streams.pattern(plan.right, frame), f"{streams.nulls(plan.right)}[0]"
+            block = replace(frame, lines=[])
+            block.add(f"if not ({_matched(streams, plan, block, 'True')}):")
+            block.add(f"    {side} = {nulls}")
+            frame.lines += [f"if {holds} and ({side}) != {nulls}:", *indented(block.lines)]
+            return holds
+    return test  # No locked table can be part of a full join.
+
+
+def _matched(streams: StreamCompiler, join: Join, frame: Frame, test: str) -> str:
+    conditions = *keys_as_conditions(join), *join.conditions
+    return _with(streams, conditions, frame, _tested(streams, join.right, frame, test))
+
+
+def _with(streams: StreamCompiler, conditions: Sequence[Expr], frame: Frame, test: str) -> str:
+    tests = [f"({clause.removeprefix('if ')})" for clause in streams.conditions(conditions, frame)]
+    return " and ".join([test, *tests]).removeprefix("True and ")
