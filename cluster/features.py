@@ -18,14 +18,8 @@ from exdbsql.schema.errors import NotSupportedError
 
 log = logging.getLogger("exdbsql.cluster")
 
-LOWEST_LEVEL: Final = 1
+LOWEST_LEVEL: Final = 2
 """The lowest level of a peer, and of a cluster in which this node is ready."""
-
-TABLE_LOCKS: Final = 2
-"""Lock messages with weak table locks and four row lock modes. They need no activation in the log."""
-
-CURRENT_READS: Final = 2
-"""The messages of ReadIndex and of read leases. They need no activation in the log."""
 
 LEVEL_2_DDL: Final = 2
 """DDL and definitions that a node of level 1 rejects or applies differently."""

@@ -85,7 +85,7 @@ class Append:
 
 
 class GuardedAppend(Append):
-    """An Append whose entries the follower may not commit early (R12). The receiver must support feature level 2.
+    """An Append whose entries the follower may not commit early (R12).
 
     Without entries, it tells a lease holder the commit index, and the reply may wait for the next heartbeat.
     """

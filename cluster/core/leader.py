@@ -428,8 +428,6 @@ class Leader:
 
     def _feed(self, to: int, p: Progress) -> None:
         c, log = self.core, self.core.log
-        if c.grants.holders and not c.reads.understands(to):
-            return  # it could commit early; the grants are not renewed
         if p.state == SNAPSHOT:
             self._feed_snapshot(to, p)
             return
@@ -485,8 +483,7 @@ class Leader:
         if len(holders) > (to in holders):
             return True
         has_readers = c.clock_ms < c.lease.until_ms
-        is_useless = c.config.durable or (has_readers and last.node_id != to and to not in holders)
-        return is_useless and c.reads.understands(to)
+        return c.config.durable or (has_readers and last.node_id != to and to not in holders)
 
     # ---- snapshots ----
 

@@ -122,7 +122,7 @@ class Grants:
             return False
         if node_id == c.id:
             return True
-        if not self._keeps_up(node_id) or not all(c.reads.understands(other) for other in c.leading.progress):
+        if not self._keeps_up(node_id):
             return False
         self.holders[node_id] = _UNTIL_NEXT_TICK
         c.promise.renew()

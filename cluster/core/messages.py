@@ -222,7 +222,7 @@ class KnownQuorum(NamedTuple):
 
 
 class ReadRequest(NamedTuple):
-    """R12: asks the leader for the index that a read must wait for. This and the next three need feature level 2."""
+    """R12: asks the leader for the index that a read must wait for."""
 
     cluster: int
     term: int

@@ -12,7 +12,6 @@ These steps use no clock. A request can also ask for a lease (leases.py), under 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from exdbsql.cluster.core.messages import LeaderCheck, LeaderCheckReply, ReadReply, ReadRequest
@@ -27,14 +26,12 @@ class Reads:
     """The reads that wait on this node. The host identifies each by a token of its choice.
 
     Attributes:
-        understands: whether a node knows the messages of reads and leases. The host sets it.
         finished: the tokens of the reads that may proceed. The host empties it.
         is_busy: whether `flush` or `advance` may have work.
     """
 
     def __init__(self, core: Core) -> None:
         self.core = core
-        self.understands: Callable[[int], bool] = _nobody
         self.finished: list[object] = []
         self.is_busy = False
         self._unanswered: deque[tuple[int, object]] = deque()
@@ -43,11 +40,6 @@ class Reads:
         self._number = 0
         self._is_due = False
         self._sent_ms = 0
-
-    def is_supported(self) -> bool:
-        """Whether all members understand the messages. Otherwise the host must use a read mark."""
-        c = self.core
-        return all(node_id == c.id or self.understands(node_id) for node_id in c.configuration.ids())
 
     def begin(self, token: object, now_ms: int | None = None) -> bool:
         """Begin a read. It may rely on a lease only if the present time is given.
@@ -94,13 +86,11 @@ class Reads:
         if not self._is_due or c.leader is None:
             return
         self._is_due, self._sent_ms = False, c.now
-        if not self.is_supported():
-            return
         self._number += 1
         request = ReadRequest(c.cluster, c.term, c.incarnation, self._number, c.lease.request_ms())
         if c.role == LEADER:
             c.read_service.on_request(c.id, request)
-        elif self.understands(c.leader):
+        else:
             c.send(c.leader, request)
 
     def on_reply(self, sender: int, m: ReadReply) -> None:
@@ -162,7 +152,7 @@ class ReadService:
         self._round, self._checked_ms = self._round + 1, c.now
         check = LeaderCheck(c.cluster, c.term, self._round, any(m.lease_from_ms >= 0 for _, _, m in self.waiting))
         for node_id in sorted(c.configuration.ids()):
-            if node_id in c.present and c.reads.understands(node_id):
+            if node_id in c.present:
                 c.send(node_id, check)
 
     def on_check(self, sender: int, m: LeaderCheck) -> None:
@@ -187,7 +177,3 @@ class ReadService:
         else:
             c.send(to, reply)
             c.leading.hasten(to, index)
-
-
-def _nobody(node_id: int) -> bool:
-    return False

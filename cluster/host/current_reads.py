@@ -1,7 +1,7 @@
 """Serves the reads that wait until their node is current (R12). Everything here runs in the node's strand.
 
-The core finds each read's position (cluster/core/read_index.py). Beside a member of feature level 1, reads share a read
-mark in the log instead. A node that is cut off fails all reads at once, so only the first ones wait for a timeout.
+The core finds each read's position (cluster/core/read_index.py). A node that is cut off fails all reads at once, so
+only the first ones wait for a timeout.
 """
 
 import time
@@ -11,7 +11,7 @@ from typing import Final, cast
 
 from exdbsql.cluster.host.proposals import DETACH, Proposals, Settle, leaving_error
 from exdbsql.cluster.replica.replica import Replica
-from exdbsql.schema.errors import CommitOutcomeUnknownError, Error, NoQuorumError
+from exdbsql.schema.errors import Error, NoQuorumError
 
 LEASE_MS: Final = 200
 """The duration of a read lease. A promise that outlasts it must end within the election timeout."""
@@ -42,8 +42,6 @@ class CurrentReads:
         self.is_cut_off = False
         self._replica, self._core, self._proposals = replica, replica.core, proposals
         self._schedule_run = schedule_run
-        self._unmarked: list[Settle] = []
-        self._is_marking = False
         self._had_quorum = False
         self._since_ms = self._core.now
         """When the node last had a leader, or gained or lost its quorum."""
@@ -65,13 +63,8 @@ class CurrentReads:
         refusal = self._refusal()
         if refusal is not None:
             settle(refusal)
-            return
-        now_ms = int(clock_s() * 1000) if by_lease else None
-        if (now_ms is not None and self._core.lease.is_valid(now_ms)) or self._core.reads.is_supported():
-            self._replica.begin_read(settle, now_ms)
         else:
-            self._unmarked.append(settle)
-            self._mark()
+            self._replica.begin_read(settle, int(clock_s() * 1000) if by_lease else None)
 
     def advance(self) -> None:
         """Settle the reads that the last turn has finished."""
@@ -80,7 +73,7 @@ class CurrentReads:
         _settle_all(finished, self._refusal() if self._replica.is_leaving else None)
 
     def look(self) -> None:
-        """Follow the quorum, the leader and the versions of the members. Called at events, and periodically."""
+        """Follow the quorum and the leader. Called at events, and periodically."""
         core = self._core
         has_quorum = core.has_quorum()
         if has_quorum != self._had_quorum or (has_quorum and core.leader is not None):
@@ -90,14 +83,10 @@ class CurrentReads:
             self.is_cut_off = True
         if self.is_cut_off or self._replica.is_leaving:
             self.fail_all(self._refusal())
-        elif not core.reads.is_supported():
-            self._unmarked += cast(list[Settle], core.reads.withdraw_all())
-            self._mark()
 
     def fail_all(self, error: Error | None) -> None:
-        """End the waits. Reads behind a proposed mark end with that proposal."""
-        unmarked, self._unmarked = self._unmarked, []
-        _settle_all([*self._core.reads.withdraw_all(), *unmarked], error)
+        """End the waits."""
+        _settle_all(self._core.reads.withdraw_all(), error)
 
     def _refusal(self) -> Error | None:
         if self._replica.is_leaving:
@@ -106,21 +95,6 @@ class CurrentReads:
             return None
         why = "this node has no leader" if self._had_quorum else f"no quorum: {self._replica.quorum_report().text}"
         return NoQuorumError(f"cannot determine the latest commit: {why}")
-
-    def _mark(self) -> None:
-        if self._unmarked and not self._is_marking:
-            waiting, self._unmarked, self._is_marking = self._unmarked, [], True
-            self._proposals.ask(self._replica.submit_read_mark, partial(self._marked, waiting))
-
-    def _marked(self, waiting: list[Settle], outcome: object) -> None:
-        self._is_marking = False
-        if isinstance(outcome, CommitOutcomeUnknownError):
-            outcome = NoQuorumError("cannot determine the latest commit: the quorum was lost, or the node stopped")
-        if isinstance(outcome, Error):
-            waiting, self._unmarked = waiting + self._unmarked, []
-        _settle_all([*waiting], outcome)
-        self._mark()
-        self._schedule_run()
 
 
 def _settle_all(waiting: list[object], outcome: object) -> None:

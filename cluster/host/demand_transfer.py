@@ -11,8 +11,6 @@ import logging
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.cluster.features import TABLE_LOCKS
-
 if TYPE_CHECKING:
     from exdbsql.cluster.host.runtime import Runtime
 
@@ -60,7 +58,7 @@ def follow_demand(runtime: "Runtime", demand: Demand, now: float) -> None:
     node_id, members = demand.dominant(server.requests, now), runtime.members()
     if node_id is None or node_id == runtime.node_id or not runtime.replica.core.configuration.rank(node_id):
         return
-    if runtime.replica.answering() == members and not runtime.levels.lacking(TABLE_LOCKS, members):
+    if runtime.replica.answering() == members:
         log.info("node %d transfers leadership to node %d, which requests most locks", runtime.node_id, node_id)
         demand.rest(now)
         runtime.locks.return_values()

@@ -1,11 +1,11 @@
-"""Activates the first feature level of a log, before any node of the cluster becomes ready.
+"""Activates a feature level that this version can write, before the node becomes ready.
 
-A new cluster starts at the lowest level that a member has announced. It does not wait for members that
-have not connected; the handshake refuses them if they turn out to be older. A log that already has commands gets the
-lowest level, so that its members can still be downgraded.
+A new cluster starts at the lowest level that a member has announced. Its leader proposes the entry, because all members
+connect to it. Any other log below `LOWEST_LEVEL` gets that level, so that its members can still be downgraded. Every
+node proposes that entry, because a leader of the previous release is content with level 1.
 
-The leader proposes the entry, because all members connect to it. A leader of level 1 does not, so each node of this
-version then proposes it.
+The activation waits while a member is known to be older. It does not wait for members that have never connected; the
+handshake refuses them if they turn out to be older.
 """
 
 from collections.abc import Callable
@@ -35,16 +35,18 @@ class FirstLevel:
         members = [member.node_id for member in status.members]
         if too_old := self._levels.below(LOWEST_LEVEL, members):
             return f"nodes {too_old} to be upgraded or removed: they do not support feature level {LOWEST_LEVEL}"
-        passive = self._levels.below(LOWEST_LEVEL + 1, members)
-        if not self._is_proposing and (status.leader == self._replica.core.id or status.leader in passive):
-            level = self._levels.lowest(members) if self._is_new() else LOWEST_LEVEL
+        is_new = self._is_new()
+        if not self._is_proposing and (status.leader == self._replica.core.id or not is_new):
+            level = self._levels.lowest(members) if is_new else LOWEST_LEVEL
             self._is_proposing = True
             self._ask(partial(self._replica.submit_feature_level, level), self._settled)
         return "the feature level to be activated"
 
     def _is_new(self) -> bool:
         log = self._replica.core.log
-        return log.base_index == 0 and all(entry.kind != COMMAND for entry in log.entries_from(1))
+        if self._replica.feature_level or log.base_index:
+            return False
+        return all(entry.kind != COMMAND for entry in log.entries_from(1))
 
     def _settled(self, outcome: object) -> None:
         del outcome

@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from exdbsql.cluster.core.entries import COMMAND, Proposal
-from exdbsql.cluster.features import LOCK_EPOCHS, TABLE_LOCKS, MemberLevels
+from exdbsql.cluster.features import LOCK_EPOCHS
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.host.sequence_host import NodeSequenceHost
@@ -29,14 +29,11 @@ class NodeLockHost:
 
     now: Callable[[], float] = staticmethod(time.monotonic)
 
-    def __init__(
-        self, ready_loop: ReadyLoop, levels: MemberLevels, weak: WeakLocks, sequences: SequenceStore | None = None
-    ) -> None:
+    def __init__(self, ready_loop: ReadyLoop, weak: WeakLocks, sequences: SequenceStore | None = None) -> None:
         self._sequences = sequences
         self._ready_loop = ready_loop
         self._replica, self._core = ready_loop.replica, ready_loop.replica.core
         self.status_of, self.first_epoch = self._replica.transaction_status, self._replica.first_epoch
-        self._levels = levels
         self._term = self._term_start = 0
         self.awaits_incarnation = False
         """Whether `follow` has left out a node that is starting."""
@@ -84,7 +81,7 @@ class NodeLockHost:
                 client.release_after(locks.owner, origin)
             return origin.number
         epoch = self.service.epoch
-        if epoch is None or epoch[0] != core.term or client.has_level_1_server or len(command) > CONDITIONAL_BYTES:
+        if epoch is None or epoch[0] != core.term or len(command) > CONDITIONAL_BYTES:
             return 0
         proposal = self._replica.submit_conditional(command)
         client.commit_if_free(locks.postponed, (core.cluster, core.incarnation, proposal.number, proposal.low, command))
@@ -147,10 +144,6 @@ class NodeLockHost:
             server.sequences.return_all()
             if at_once:
                 self._ready_loop.run()
-
-    def has_weak_locks(self, node_id: int) -> bool:
-        """Whether a node knows weak table locks and all row lock modes."""
-        return self._levels.known.get(node_id, 0) >= TABLE_LOCKS
 
     def applied(self) -> int:
         """The log position that this node has applied."""

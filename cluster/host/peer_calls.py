@@ -1,4 +1,4 @@
-"""Requests from one node to another, outside the log. They need feature level 1 on the receiver.
+"""Requests from one node to another, outside the log.
 
 A request is ``[PEER_CALL, number, arguments]``. The reply uses a bulk connection, and is ``[PEER_REPLY, number, lane,
 result, error message or None]``.

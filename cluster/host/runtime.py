@@ -19,7 +19,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.message_codec import from_wire
 from exdbsql.cluster.core.phases import HALTED
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
-from exdbsql.cluster.features import CURRENT_READS, MemberLevels
+from exdbsql.cluster.features import MemberLevels
 from exdbsql.cluster.host.admission import Admission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
@@ -181,12 +181,11 @@ class Runtime:
         self.window = self.ready_loop.window
         levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
         self.levels = MemberLevels(self.node_id, levels_file)
-        self.replica.core.reads.understands = self._understands_reads
         self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
         self.progress = MemberProgress(self.node_id, self.send_control)
         self._first_level = FirstLevel(self.replica, self.levels, self.ask)
         self.departure = Departure(self)
-        self.locks = NodeLockHost(self.ready_loop, self.levels, weak_locks, machine.sequences)
+        self.locks = NodeLockHost(self.ready_loop, weak_locks, machine.sequences)
         self.ready_loop.flush_locks = self.locks.service.flush
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
         self.contention_transfer = ContentionTransfer(self)
@@ -220,9 +219,6 @@ class Runtime:
             debug=debug,
             quorum_callback=None if callback is None else partial(callbacks.decide, callback),
         )
-
-    def _understands_reads(self, node_id: int) -> bool:
-        return self.replica.feature_level >= CURRENT_READS or self.levels.known.get(node_id, 0) >= CURRENT_READS
 
     def _look_for_former_cluster(self, members: Iterable[Member]) -> None:
         """Ask after the cluster that this node has left where it was, too: the list of the configuration may be from

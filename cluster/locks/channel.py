@@ -18,18 +18,16 @@ _ARRAY: Final = b"\xdd"
 class Channel:
     """One end of a channel. A packet holds the epoch, an acknowledgement, a sequence number and data.
 
-    The data is a message, or an array of messages if the peer accepts `batches`. A channel replaces those of lower
-    epochs.
+    The data is a message or an array of messages. A channel replaces those of lower epochs.
 
     Attributes:
         is_due: whether a queued message should leave in this turn. The others leave with it, or at the next tick.
     """
 
-    def __init__(self, epoch: Epoch, transmit: Callable[[list[Any]], object], *, batches: bool) -> None:
+    def __init__(self, epoch: Epoch, transmit: Callable[[list[Any]], object]) -> None:
         self.epoch = epoch
         self.is_due = False
         self._transmit = transmit
-        self._batches = batches
         self._queued: list[bytes] = []
         self._sent = self._received = self._stalled_ticks = 0
         self._owes_acknowledgement = False
@@ -44,9 +42,8 @@ class Channel:
     def flush(self) -> None:
         """Send the queued messages, and keep them until they are acknowledged."""
         queued, self._queued, self.is_due = self._queued, [], False
-        if self._batches and len(queued) > 1:
-            queued = [_ARRAY + len(queued).to_bytes(4, "big") + b"".join(queued)]
-        for data in queued:
+        if queued:
+            data = queued[0] if len(queued) == 1 else _ARRAY + len(queued).to_bytes(4, "big") + b"".join(queued)
             self._sent += 1
             self._unacknowledged.append((self._sent, data))
             self._emit(self._sent, data)

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple, Protocol
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
-from exdbsql.cluster.locks.sequences import UNORDERED, Drawn, Ticket
+from exdbsql.cluster.locks.sequences import Drawn, Ticket
 from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, LockTable, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
@@ -88,7 +88,6 @@ class LockClient:
 
     Attributes:
         guarded: the spaces in which optimistic commits must take locks. Any thread may read it.
-        has_level_1_server: whether the server knows neither weak locks nor requests of several parts.
         awaits_position: whether `advance` may have work.
         epoch: the epoch of a lock that is taken now. It follows the connection once the node knows which tables are
             contested. Any thread may read it.
@@ -103,7 +102,7 @@ class LockClient:
         self._refused_in = NO_EPOCH
         """The latest connection on which the server has refused a reclaimed lock."""
         self.guarded: frozenset[Space] = frozenset()
-        self.has_level_1_server = self.awaits_position = False
+        self.awaits_position = False
         self.on_lost: Callable[[LockRequest], None] = lambda request: None
         self._node_id = node_id
         self._send = send
@@ -128,20 +127,19 @@ class LockClient:
         """Request locks of one owner in one message. `notify` of the first request receives the outcome."""
         self._count += 1
         self._pending[requests[0].owner] = (self._count, requests)
-        if len(requests) == 1 or self.has_level_1_server:
-            self._send((messages.ACQUIRE, self._count, messages.to_wire(requests[0], self.has_level_1_server)), True)
+        if len(requests) == 1:
+            self._send((messages.ACQUIRE, self._count, messages.to_wire(requests[0])), True)
         else:
             self._send((messages.ACQUIRE_ALL, self._count, tuple(map(messages.to_wire, requests))), True)
 
     def release_after(self, owner: Owner, origin: Origin) -> None:
         """Let the server release the locks of a transaction if this proposal commits. `release` must still follow."""
-        if not self.has_level_1_server:
-            self._committing[owner] = origin
-            self._send((messages.RELEASE_AFTER, owner[1], origin.incarnation, origin.number), True)
+        self._committing[owner] = origin
+        self._send((messages.RELEASE_AFTER, owner[1], origin.incarnation, origin.number), True)
 
     def keep_in_doubt(self, commit: CommitLocks, weak: Collection[tuple[int, int]]) -> None:
         """Keep the locks of a commit for which its session no longer waits. `weak` has its table ids and modes."""
-        if commit.origin is None or self.has_level_1_server or self._log.settle(commit.origin):
+        if commit.origin is None or self._log.settle(commit.origin):
             return
         owner = (self._node_id, _IN_DOUBT + commit.origin.number)
         copies = [LockRequest(owner, RELATIONS, {table}, mode) for table, mode in weak]
@@ -153,7 +151,7 @@ class LockClient:
         for request in copies:
             self._held.grant(request)
         self._in_doubt[owner], self._committing[owner] = commit.origin, None
-        self._send((messages.RECLAIM_COMMITTING, tuple(map(self._encode, copies))), True)
+        self._send((messages.RECLAIM_COMMITTING, tuple(map(messages.to_wire, copies))), True)
 
     def tick(self) -> None:
         """Give up the locks of ended epochs and of settled commits."""
@@ -177,25 +175,19 @@ class LockClient:
 
     def call(self, call: SequenceCall, notify: Callable[[object], object]) -> None:
         """Ask the sequence server. `notify` receives an error, or the answer, the granted locks and their outcome."""
-        if self.has_level_1_server:
-            notify((UNORDERED, (), GRANTED))
-            return
         self._count += 1
         self._calls[call.owner] = self._count, call, notify
         head = (call.owner[1], self._count, call.sequence_id, call.number)
         if call.ticket is None:
-            self._send((messages.DRAW, *head, tuple(map(self._encode, call.locks)), tuple(call.spaces)), True)
+            self._send((messages.DRAW, *head, tuple(map(messages.to_wire, call.locks)), tuple(call.spaces)), True)
         else:
             self._send((messages.GIVE_BACK, *head, call.ticket), True)
-
-    def _encode(self, request: LockRequest) -> Message:
-        return messages.to_wire(request, self.has_level_1_server)
 
     def unlock(self, request: LockRequest) -> None:
         """See :meth:`LockTable.unlock`."""
         self._withdraw(request.owner)
         self._held.unlock(request)
-        self._send((messages.UNLOCK, self._encode(request), self._applied()), True)
+        self._send((messages.UNLOCK, messages.to_wire(request), self._applied()), True)
 
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """See :meth:`LockTable.release`."""
@@ -221,12 +213,10 @@ class LockClient:
         )
         return self._held.listing() + describe(awaited, granted=False)
 
-    def connect(self, epoch: Epoch, *, to_level_1: bool = False) -> None:
+    def connect(self, epoch: Epoch) -> None:
         """Send the held locks and the pending requests to a new server."""
-        self.has_level_1_server, self._contested, self._connection = to_level_1, None, epoch
+        self._contested, self._connection = None, epoch
         self._forget_revoked()
-        if to_level_1:
-            self._weak.keep_contested((), cluster_wide=True)
         while self._unapplied:  # the new leader's log may never reach their positions
             owner, entry = self._unapplied.popitem()
             self._pending[owner] = entry
@@ -243,7 +233,7 @@ class LockClient:
         committing: list[Message] = []
         for request in self._held.held():
             may_be_released = request.owner in self._committing and not request.for_session
-            (committing if may_be_released and not self.has_level_1_server else held).append(self._encode(request))
+            (committing if may_be_released else held).append(messages.to_wire(request))
         if committing:
             self._send((messages.RECLAIM_COMMITTING, tuple(committing)), True)
         self._send((messages.RECLAIM, tuple(held), self._applied()), True)
@@ -287,7 +277,7 @@ class LockClient:
             self._held.grant(request)
             if request.owner in self._committing:
                 self._committing[request.owner] = None
-        self._send((messages.REPORT, serial, tuple(map(self._encode, held)), self._applied()), True)
+        self._send((messages.REPORT, serial, tuple(map(messages.to_wire, held)), self._applied()), True)
         self._contested = position, tables
         self.advance()
 

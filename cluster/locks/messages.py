@@ -5,18 +5,7 @@ from typing import Final
 
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.table import LockRequest, Owner, Space
-from exdbsql.schema.base.lock_modes import (
-    ACCESS_SHARE_LOCK,
-    COMMIT,
-    COMMIT_REPLACE,
-    CONFLICTS,
-    EXCLUSIVE,
-    FOR_UPDATE,
-    KEY_SHARE,
-    NO_KEY_UPDATE,
-    REPLACED,
-    UPDATED,
-)
+from exdbsql.schema.base.lock_modes import CONFLICTS, REPLACED
 
 RECLAIM: Final = 1
 """The client's first message: the locks that its sessions hold, and its applied position."""
@@ -32,8 +21,6 @@ OUTCOME: Final = 6
 """From the server: a session number, a request number, the outcome and the commit index."""
 LOST: Final = 7
 """From the server: a reclaimed lock that another session may have held meanwhile, if the log does not say so."""
-
-# These messages need the feature level TABLE_LOCKS.
 ACQUIRE_ALL: Final = 8
 """A request number and several requests of one session."""
 CONTESTED: Final = 9
@@ -54,17 +41,10 @@ RECLAIM_COMMITTING: Final = 15
 COMMIT_IF_FREE: Final = 16
 """Lock requests, and a proposal that the leader appends only if none of them would wait. No lock is taken."""
 
-_LEVEL_1_MODES: Final = {
-    **dict.fromkeys((NO_KEY_UPDATE, FOR_UPDATE, UPDATED, REPLACED), EXCLUSIVE),
-    COMMIT_REPLACE: COMMIT,
-}
 
-
-def to_wire(request: LockRequest, for_level_1: bool = False) -> Message:
-    """Encode a request without its node id. A server of level 1 gets the nearest mode that it knows, or no keys."""
+def to_wire(request: LockRequest) -> Message:
+    """Encode a request without its node id."""
     mode, keys = request.mode, request.order if len(request.order) == len(request.keys) else request.keys
-    if for_level_1 and mode >= KEY_SHARE:
-        mode, keys = (_LEVEL_1_MODES[mode], keys) if mode in _LEVEL_1_MODES else (ACCESS_SHARE_LOCK, ())
     return (request.owner[1], request.space, tuple(keys), mode, request.waits, request.for_session, request.lease_s)
 
 

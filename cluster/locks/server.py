@@ -100,21 +100,16 @@ class LockServer:
         """The connected nodes whose RECLAIM has yet to arrive, and their messages that precede it."""
         self._fenced: set[int] = set()
         """The nodes that learn of their revocation from the log. They must keep their locks if that entry is lost."""
-        self._without_weak_locks: set[int] = set()
         self._deferred: list[tuple[int, Message]] = []
         self._announced: tuple[Space, ...] = ()
         self._reporters: set[int] = set()
         self._contested: set[Hashable] = set()
         self._serial = 0
 
-    def connect(self, node_id: int, *, has_weak_locks: bool = True) -> None:
+    def connect(self, node_id: int) -> None:
         """Send the first messages to a node."""
         self._send(node_id, (messages.GUARDED, self._announced))
         self._reclaiming[node_id] = []
-        if has_weak_locks:
-            self._without_weak_locks.discard(node_id)
-        else:
-            self._without_weak_locks.add(node_id)
         if node_id in self._absent:
             self._await_for(node_id, GRACE_S)
 
@@ -164,10 +159,9 @@ class LockServer:
                     self._send(node_id, (messages.LOST, messages.to_wire(request)))
             for message in preceding:
                 self.receive(node_id, message)
-            if node_id not in self._without_weak_locks:
-                self._reporters.add(node_id)
-                if not self._awaited:
-                    self._ask([node_id], self._contested)
+            self._reporters.add(node_id)
+            if not self._awaited:
+                self._ask([node_id], self._contested)
         self._stop_awaiting(node_id)
 
     def _end_absence(self, node_id: int) -> None:

@@ -31,9 +31,6 @@ class LockHost(LeaderLog, NodeLog, Protocol):
     def end_epochs(self, node_id: int, first: Epoch) -> bool:
         """Append the entry that ends a node's epochs before `first`. Return False if its locks must stay for now."""
 
-    def has_weak_locks(self, node_id: int) -> bool:
-        """Whether a node knows weak table locks and all row lock modes."""
-
     def sequence_server(self, term: int) -> SequenceServer | None:
         """A new sequence server, if this node leads."""
 
@@ -84,11 +81,11 @@ class LockService:
             if peer not in self._clients:
                 self._serial += 1
                 self._clients[peer] = self._channel(peer, (term, self._serial))
-                self.server.connect(peer, has_weak_locks=self._host.has_weak_locks(peer))
+                self.server.connect(peer)
         self.flush()
 
     def _channel(self, peer: int, epoch: Epoch) -> Channel:
-        return Channel(epoch, partial(self._host.transmit, peer), batches=self._host.has_weak_locks(peer))
+        return Channel(epoch, partial(self._host.transmit, peer))
 
     def _stop_server(self, term: int) -> None:
         if self.server is not None and self.server.sequences is not None:
@@ -144,7 +141,7 @@ class LockService:
         opens = epoch[0] == self._term and content[:2] == [0, 1]  # the first packet of a server
         if opens and (self._upstream is None or epoch > self._upstream.epoch):
             self._upstream = self._channel(sender, epoch)
-            self.client.connect(epoch, to_level_1=not self._host.has_weak_locks(sender))
+            self.client.connect(epoch)
         if self._upstream is not None and epoch == self._upstream.epoch:
             for message in self._upstream.receive(*content):
                 self.client.receive(message)

@@ -53,9 +53,6 @@ class SessionOwner(CommandDatabase, Protocol):
     def rehearse(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit."""
 
-    def supports_level(self, level: int) -> bool:
-        """Whether all members are known to support a feature level."""
-
     def sessions(self) -> list[Session]:
         """The open sessions."""
 

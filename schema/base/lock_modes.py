@@ -9,7 +9,7 @@ ADVISORY: Final = "advisory"
 """With the name of a database, the lock space of its advisory locks."""
 
 CATALOG: Final = ("catalog",)
-"""The lock space whose keys are the names of new relations and of types, and 0 for the right to commit DDL."""
+"""The lock space whose keys are the names of new relations and of types."""
 
 EXCLUSION: Final = "exclusion"
 """With a table id, operators and what identifies the constraint, the lock space of the values of an exclusion
@@ -21,7 +21,7 @@ TableLocks = frozenset[tuple[int, int]]
 SHARED: Final = 1
 """FOR SHARE."""
 EXCLUSIVE: Final = 2
-"""A new unique value or name. A peer without the four row modes uses it for all row changes."""
+"""A new unique value or name."""
 CLAIM: Final = 4
 """SKIP LOCKED or NOWAIT in an optimistic transaction. It does not delay optimistic commits."""
 PRIORITY: Final = 8

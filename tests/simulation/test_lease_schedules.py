@@ -16,10 +16,9 @@ class Cluster(Stage):
     """Node 0 leads. All messages arrive at once, except those of `absent` nodes, which do not tick either."""
 
     def __init__(self, ranks=(1, 1, 1), breaker=None):
-        self.now, self.absent, self.old, self._delivered = 0, set(), set(), 0
+        self.now, self.absent, self._delivered = 0, set(), 0
 
         def equip(replica):
-            replica.core.reads.understands = lambda node_id: node_id not in self.old
             if breaker is not None:
                 breaker(replica)
 
@@ -203,17 +202,3 @@ def test_the_reads_of_a_turn_share_one_request_and_no_entry():
     assert cluster.core(1).reads.finished == list(range(10))
     assert [type(m) for _, _, m in cluster.sent[first:]] == [msg.ReadRequest, msg.ReadReply]
     assert cluster.core(0).log.last_index == last_index
-
-
-def test_a_member_of_level_1_gets_no_new_message_and_no_entry_that_it_could_commit_early():
-    cluster = Cluster()
-    assert cluster.read(1)
-    cluster.old, first = {2}, len(cluster.sent)
-    assert not cluster.core(1).reads.is_supported()
-    cluster.commit()
-    while cluster.holds(1):
-        assert cluster.core(2).log.last_index < cluster.core(0).commit
-        cluster.wait(TICK_MS)
-    cluster.wait(LEASE_MS)
-    assert cluster.core(2).commit == cluster.core(0).commit
-    assert not {type(m) for _, to, m in cluster.sent[first:] if to == 2} & {GuardedAppend, msg.LeaderCheck}

@@ -14,15 +14,13 @@ from functools import partial
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.features import LEVEL_2_DDL, TABLE_LOCKS
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.locks.server import RECONNECT_S
-from exdbsql.cluster.locks.table import ALL, LockRequest, Space
+from exdbsql.cluster.locks.table import LockRequest, Space
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.notifications import Notification
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import lock_modes as modes
@@ -47,14 +45,6 @@ _QUORUM_POLLS: Final = round(RECONNECT_S / POLL_S)
 FIRST_EXCLUSION_S: Final = 0.05
 LONGEST_EXCLUSION_S: Final = 1.0
 """How long `exclude_writers` lets new writers queue, in its first attempt and at most."""
-
-_ROW_MODES: Final = {
-    modes.SHARE_LOCK: modes.SHARED,
-    modes.SHARE_ROW_EXCLUSIVE_LOCK: modes.SHARED,
-    modes.EXCLUSIVE_LOCK: modes.EXCLUSIVE,
-    modes.ACCESS_EXCLUSIVE_LOCK: modes.EXCLUSIVE,
-}
-"""Nodes of feature level 1 take no weak table locks, so beside them a strong lock also locks all rows."""
 
 
 class SessionCoordination(SessionLocks):
@@ -168,14 +158,12 @@ class SessionCoordination(SessionLocks):
             )
             for wide in (False, True)
         ]
-        if mode in _ROW_MODES and not self.database.supports_level(TABLE_LOCKS):
-            wanted += [(rows_of(store), [ALL], _ROW_MODES[mode], True) for store in stores if store.kind is REPLICATED]
         return self.acquire_all(wanted, waits=waits)
 
     def await_writers(self, table_id: int) -> None:
         """Wait for the transactions that are writing to a table, on all nodes. New writers do not wait."""
         store = self._engine.tables_by_id.get(table_id)
-        if store is not None and self.database.supports_level(TABLE_LOCKS):
+        if store is not None:
             position = self.position
             self._lock_tables([store], modes.AWAIT_WRITERS, True)
             self._unlock_from(position)
@@ -186,7 +174,7 @@ class SessionCoordination(SessionLocks):
         A request that is not granted soon is withdrawn. The next one follows when the current writers have ended.
         """
         store = self._engine.tables_by_id.get(table_id)
-        if store is None or not self.database.supports_level(TABLE_LOCKS):
+        if store is None:
             return
         patience_s = FIRST_EXCLUSION_S
         self.while_waiting = None if transaction.builds is None else transaction.builds.keep_alive
@@ -226,17 +214,10 @@ class SessionCoordination(SessionLocks):
             ConflictError: in an optimistic session, an open transaction has locks on one of the tables.
         """
         self.begin_statement()
-        if not self.meets_locks:
-            return
-        if not self.waits:
+        if self.meets_locks and not self.waits:
             began, stores = monotonic(), [*filter(None, map(self._engine.tables_by_id.get, tables))]
             if not self._lock_tables(stores, modes.COMMIT_DDL, True):
                 raise self.locked(f"table {' or '.join(store.name for store in stores)}", stores[0].name, began)
-        if self.database.supports_level(LEVEL_2_DDL):
-            return
-        # An entry with DDL as text fails after any other DDL, so one lock orders all such commits.
-        while not self.acquire(modes.CATALOG, [0], modes.EXCLUSIVE if self.waits else modes.COMMIT):
-            continue  # the holder is committing, so the wait needs no bound
 
     def require_quorum(self) -> None:
         """Like `Database.require_quorum`. A lock holder first waits up to `RECONNECT_S` for the quorum."""

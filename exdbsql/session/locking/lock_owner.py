@@ -275,9 +275,9 @@ class LockOwner:
             missing = [key for key in keys if key not in held] if held else keys
             if missing or mode == PROBE:
                 request = LockRequest(self.owner, space, tuple(missing), mode, waits, False, lease_s)
-                if cluster_wide and cluster is not None and not cluster.client.has_level_1_server:
+                if cluster_wide and cluster is not None:
                     remote.append(request)
-                elif not self._acquire((cluster_wide and cluster) or self._local, [request]):
+                elif not self._acquire(self._local, [request]):
                     return False
         return cluster is None or not remote or self._acquire(cluster, remote)
 
@@ -291,7 +291,7 @@ class LockOwner:
             self._eager_statements -= 1
             return False
         cluster, requests, size = self.manager.cluster, [], 0
-        if cluster is None or self._journal or cluster.client.has_level_1_server:
+        if cluster is None or self._journal:
             return False
         for space, keys, mode, cluster_wide in wanted:
             size += len(keys)

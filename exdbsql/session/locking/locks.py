@@ -500,7 +500,7 @@ class SessionLocks(ShortLocks):
         """Whether the node should run a transaction again after its conflict number `attempt`. It may pause first."""
         if conflict is self._refusal or attempt >= ATTEMPTS or self._running.has_ended:
             return False
-        if attempt > TABLE_LOSSES:  # priority does not help against a pending commit or a node of an older version
+        if attempt > TABLE_LOSSES:  # priority does not help against a pending commit
             fibers.sleep(random.uniform(0, min(0.0001 * 2**attempt, 0.02)))
         return True
 

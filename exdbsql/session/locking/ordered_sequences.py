@@ -116,8 +116,7 @@ class OrderedSequences:
 
     @property
     def _has_server(self) -> bool:
-        cluster = self._locks.manager.cluster
-        return cluster is not None and not cluster.client.has_level_1_server
+        return self._locks.manager.cluster is not None
 
     def _is_ordered(self, sequence: Sequence) -> bool:
         owner = None if sequence.owned_by is None else self._engine.tables.get(sequence.owned_by[0])
@@ -196,7 +195,7 @@ class OrderedSequences:
 
     def _call(self, wanted: SequenceCall) -> Any:
         locks, cluster = self._locks, self._locks.manager.cluster
-        if cluster is None or cluster.client.has_level_1_server:
+        if cluster is None:
             return UNORDERED
         self._database.require_quorum()
         locks.begin_statement()

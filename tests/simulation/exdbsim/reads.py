@@ -14,7 +14,7 @@ LEASE_MS = 400
 
 
 class Reads(World):
-    """Readers use read marks, as they do beside a member of feature level 1."""
+    """Readers use read marks."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
@@ -78,7 +78,6 @@ class Leases(World):
         self._clocks[node.id] = self.rng.randrange(10**6), 1 + self.rng.choice((-self.drift, 0, self.drift))
         self._paused.pop(node.id, None)
         self._waiting[node.id] = set()
-        node.replica.core.reads.understands = lambda node_id: True
 
     def clock(self, node: SimNode) -> int:
         origin, rate = self._clocks[node.id]

@@ -212,8 +212,7 @@ class SequenceWorld(Leases):
             schedule_run=lambda: self.at(0, partial(self.turn, node)),
             run=partial(self.turn, node),
         )
-        levels = SimpleNamespace(known=dict.fromkeys(range(20), 2))
-        self.hosts[node.id] = NodeLockHost(loop, levels, WeakLocks(), ReplicatedSequences(node.machine.values))
+        self.hosts[node.id] = NodeLockHost(loop, WeakLocks(), ReplicatedSequences(node.machine.values))
         self.hosts[node.id].now = lambda: self.clock(node) / 1000
         self._confirming[node.id] = {}
         for number in range(1, SESSIONS + 1):
