@@ -3,17 +3,13 @@
 import asyncio
 import secrets
 from functools import partial
-from typing import TYPE_CHECKING
 
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.handler import MessageHandler
 from exdbsql.pgwire.output import Output
+from exdbsql.scheduling.scheduler import ScheduledConnection, Scheduler
 from exdbsql.schema.errors import Error
-from exdbsql.server.scheduler import ScheduledConnection
 from exdbsql.session.session import Session
-
-if TYPE_CHECKING:
-    from exdbsql.server.service import SqlService
 
 
 class PostgresConnection(ScheduledConnection[bytes]):
@@ -21,17 +17,17 @@ class PostgresConnection(ScheduledConnection[bytes]):
 
     _handler: MessageHandler
 
-    def __init__(self, service: "SqlService", session: Session) -> None:
-        super().__init__(service, session)
+    def __init__(self, scheduler: Scheduler, session: Session, frame_limit: int) -> None:
+        super().__init__(scheduler, session)
         self._output = Output(session, self._send_part)
-        self._handler = MessageHandler(self._executor, self._output, service.frame_limit)
+        self._handler = MessageHandler(self._executor, self._output, frame_limit)
         self._cancel_key = session.notifications.pid.to_bytes(4) + secrets.token_bytes(4)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Complete the startup."""
         super().connection_made(transport)
         self._write(self._output.greeting(self._cancel_key))
-        self._session.notifications.on_arrival = partial(self._service.in_loop, self._send_notifications)
+        self._session.notifications.on_arrival = partial(self._scheduler.in_loop, self._send_notifications)
 
     def connection_lost(self, error: Exception | None) -> None:
         """Stop the notifications, and end the session."""
@@ -52,7 +48,7 @@ class PostgresConnection(ScheduledConnection[bytes]):
             return
         if data := self._handler.notifications():
             self._write(data)
-            self._service.in_loop(self._send_notifications)
+            self._scheduler.in_loop(self._send_notifications)
         if self._handler.has_ended:
             self._close()
 

@@ -13,8 +13,8 @@ from exdbsql.pgwire import backend
 from exdbsql.pgwire.output import Output
 from exdbsql.pgwire.results import CHUNK_BYTES
 from exdbsql.pgwire.statements import Statement
+from exdbsql.scheduling.executors import Executor
 from exdbsql.schema.errors import Error
-from exdbsql.server.executors import Executor
 
 
 class Copying:

@@ -23,9 +23,9 @@ from exdbsql.pgwire.output import Output
 from exdbsql.pgwire.portals import Portal, fetches_binary, waiting_queries
 from exdbsql.pgwire.results import CHUNK_BYTES
 from exdbsql.pgwire.statements import ParsedStatement, Statement
+from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.server.executors import Executor
 
 _FIRST_BYTES: Final = 32 * 1024
 _ALL_BINARY: Final = b"\0\1"

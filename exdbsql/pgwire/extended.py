@@ -11,10 +11,10 @@ from exdbsql.pgwire.implicit_blocks import ENDS_TRANSACTION
 from exdbsql.pgwire.output import Output, remember
 from exdbsql.pgwire.portals import BoundCursor, Portal, portal_of
 from exdbsql.pgwire.statements import DESCRIBED_LATE, NamedStatement, ParsedStatement, Statement, from_sql
+from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.values.date_style import DEFAULT
-from exdbsql.server.executors import Executor
 from exdbsql.session.forecast import FEW_BYTES
 from exdbsql.session.plans import SHORT_TEXT
 

@@ -2,7 +2,7 @@
 
 The protocol has three states, and each has a table of steps by message type: normal operation, skipping to the next
 Sync after an error, and COPY FROM. A Query is its statements and a Sync, so both sub-protocols share their error
-handling. A step passes its long parts to the pool (:mod:`exdbsql.server.executors`).
+handling. A step passes its long parts to the pool (:mod:`exdbsql.scheduling.executors`).
 """
 
 import logging
@@ -22,9 +22,9 @@ from exdbsql.pgwire.output import BUFFERED_BYTES, Output
 from exdbsql.pgwire.portals import Portal
 from exdbsql.pgwire.statements import Statement, statements_of
 from exdbsql.replication import commit_ids
+from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProtocolError
-from exdbsql.server.executors import Executor
 from exdbsql.session.limits.concurrency_guard import as_error
 from exdbsql.session.plans import SHORT_TEXT
 
@@ -38,7 +38,7 @@ _ENDS_REQUEST: Final = frozenset({QUERY, FUNCTION_CALL, SYNC, frontend.RUN})
 
 
 class MessageHandler:
-    """The :class:`~exdbsql.server.scheduler.Handler` of PostgreSQL's protocol."""
+    """The :class:`~exdbsql.scheduling.scheduler.Handler` of PostgreSQL's protocol."""
 
     def __init__(self, executor: Executor, output: Output, frame_limit: int) -> None:
         self.session = executor.session

@@ -5,10 +5,10 @@ from typing import Final
 from exdbsql.commands.syntax.control import Commit, Release, Rollback, RollbackTo, parse_control
 from exdbsql.commands.utility import NO_TRANSACTION
 from exdbsql.pgwire.statements import Statement
+from exdbsql.scheduling.executors import WAITS_FOR_NODES
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import OperationalError
-from exdbsql.server.executors import WAITS_FOR_NODES
 from exdbsql.session.session import Session
 
 ENDS_TRANSACTION: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})

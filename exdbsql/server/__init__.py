@@ -1,5 +1,4 @@
-"""The SQL server: it accepts clients and runs their requests.
+"""The SQL server: it accepts clients, logs them in, and answers the requests of the native protocol.
 
-This package may import `schema`, `engine` and `cluster`. Within `exdbsql`, it may import `auth`, `common`,
-`replication`, `commands`, `session`, `protocol`, `client`, `dbapi`, `database`.
+This package may import `pgwire` and everything that `pgwire` may import.
 """

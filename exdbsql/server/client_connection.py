@@ -1,4 +1,4 @@
-"""Serves one connection of the native protocol after its login. :mod:`.scheduler` runs its requests.
+"""Serves one connection of the native protocol after its login.
 
 1. ``cancel`` and ``ping`` are handled on arrival.
 2. A protocol violation is reported and closes the connection.
@@ -7,19 +7,16 @@
 
 import asyncio
 import logging
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final
 
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FrameReader
 from exdbsql.replication import commit_ids
+from exdbsql.scheduling.executors import not_begun
+from exdbsql.scheduling.scheduler import ScheduledConnection, Scheduler
 from exdbsql.schema.errors import Error
-from exdbsql.server.executors import not_begun
 from exdbsql.server.request_handler import Request, RequestHandler
-from exdbsql.server.scheduler import ScheduledConnection
 from exdbsql.session.session import Session
-
-if TYPE_CHECKING:
-    from exdbsql.server.service import SqlService
 
 log = logging.getLogger("exdbsql.service")
 
@@ -31,26 +28,24 @@ class ClientConnection(ScheduledConnection[Request]):
 
     _handler: RequestHandler
 
-    def __init__(self, service: "SqlService", session: Session, *, has_records: bool = True) -> None:
-        super().__init__(service, session)
-        self._reader = FrameReader(service.frame_limit)
-        replication = service.database.replication
-        self._names = None if replication is None else commit_ids.new_session()
-        self._database_name = session.database_name
-        self._handler = RequestHandler(self._executor, service.frame_limit, self._names, replication)
+    def __init__(
+        self, scheduler: Scheduler, session: Session, frame_limit: int, greeting: dict[str, Any], *, has_records: bool
+    ) -> None:
+        super().__init__(scheduler, session)
+        self._reader = FrameReader(frame_limit)
+        replication = scheduler.database.replication
+        names = None if replication is None else commit_ids.new_session()
+        self._welcome = {**greeting, "names": names, "database": session.database_name}
+        self._handler = RequestHandler(self._executor, frame_limit, names, replication)
         self._handler.has_records = has_records
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send the welcome."""
         super().connection_made(transport)
-        self._write(
-            messages.encode(
-                messages.welcome({**self._service.greeting(), "names": self._names, "database": self._database_name})
-            )
-        )
+        self._write(messages.encode(messages.welcome(self._welcome)))
 
     def data_received(self, data: bytes) -> None:
-        """Bytes from the client."""
+        """Queue the requests that the data completes."""
         if self._is_closing:
             return
         try:
@@ -86,7 +81,7 @@ class ClientConnection(ScheduledConnection[Request]):
                 return
 
     def _refuse(self, error: Error) -> None:
-        """Say why, and close."""
+        """Report a fatal error and close the connection."""
         self._write(messages.encode(messages.refused(error)))
         self._close()
 

@@ -1,6 +1,6 @@
 """The server's side of the connection phase: TLS, hello and password (:mod:`exdbsql.protocol.login_messages`).
 
-The first bytes select the native protocol or PostgreSQL's (:mod:`exdbsql.pgwire.startup`).
+The first bytes select the native protocol or PostgreSQL's (:mod:`exdbsql.server.postgresql_login`).
 
 A client gets no session before it has logged in. Until then, it may send a few messages of limited size within
 `authentication_timeout`. A login waits for a part of that time if the node lacks the cluster's roles
@@ -16,11 +16,12 @@ from exdbsql.auth.peer import Peer
 from exdbsql.auth.scram import MECHANISM
 from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.database import login_roles
-from exdbsql.pgwire import backend, frontend, startup
+from exdbsql.pgwire import backend, frontend
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import notice_vanished
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.server import postgresql_login
 from exdbsql.server.client_connection import ClientConnection
 from exdbsql.session.session import Session
 
@@ -115,7 +116,7 @@ class Login(asyncio.Protocol):
         while len(self.buffer) < frontend.DETECTION_BYTES and not any(self.buffer[:2]):
             yield
         self._is_postgresql = frontend.is_startup(self.buffer)
-        yield from startup.log_in(self) if self._is_postgresql else self._log_in_natively()
+        yield from postgresql_login.log_in(self) if self._is_postgresql else self._log_in_natively()
 
     # --- steps of both protocols -------------------------------------------------------------------------------------
 
@@ -172,7 +173,7 @@ class Login(asyncio.Protocol):
             login_roles.refresh_roles(self.service.database, timeout_s)
             self.service.in_loop(finish)
 
-        self.service.run_later(refresh, may_wait=True)
+        self.service.pools.run_later(refresh, may_wait=True)
         while is_waiting and now() < deadline:
             yield from self._pause()
         is_waiting = False
@@ -234,4 +235,5 @@ class Login(asyncio.Protocol):
                 self._send(login_messages.sasl(step(login_messages.check_sasl((yield from self._receive())))))
             role = attempt.role
         session = self.open_session(hello.get("database"), role)
-        self.admit(ClientConnection(self.service, session, has_records=bool(hello.get("records"))))
+        service, has_records = self.service, bool(hello.get("records"))
+        self.admit(ClientConnection(service, session, service.frame_limit, service.greeting(), has_records=has_records))

@@ -20,13 +20,13 @@ from exdbsql.protocol.messages import FAILED, LENGTH, NAMED, NOT_LOGGED, OK, pac
 from exdbsql.protocol.remote_calls import serve_call
 from exdbsql.replication import commit_ids
 from exdbsql.replication.replicator import Replication, goes_through_log
+from exdbsql.scheduling.executors import Executor
+from exdbsql.scheduling.loop_budget import QUICK_S
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InternalError, OperationalError, ProtocolError
 from exdbsql.schema.model.dictionary import dictionary_to_wire
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
-from exdbsql.server.executors import Executor
-from exdbsql.server.loop_budget import QUICK_S
 from exdbsql.session.forecast import FEW_BYTES
 
 Request = tuple[int, str, list[Any], int]

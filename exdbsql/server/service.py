@@ -1,8 +1,8 @@
 """The SQL service: one event loop for all clients, and a bounded thread pool for statements.
 
-1. Short requests (:mod:`exdbsql.server.executors`) run in the loop, because a thread switch would cost more than the
-   work. They run as fibers (:mod:`exdbsql.cluster.threads.fibers`), so a waiting commit does not block the loop. Other
-   requests run in the pool, which never uses a socket. They take turns (:mod:`exdbsql.server.time_slices`).
+1. Short requests (:mod:`exdbsql.scheduling.executors`) run in the loop, because a thread switch would cost more than
+   the work. They run as fibers (:mod:`exdbsql.cluster.threads.fibers`), so a waiting commit does not block the loop.
+   Other requests run in the pool, which never uses a socket. They take turns (:mod:`exdbsql.scheduling.time_slices`).
 2. An idle client costs a socket and a few objects (:mod:`exdbsql.server.client_connection`).
 3. Cluster calls such as barrier and stop may wait for other nodes. They use separate threads, up to one per client.
 4. In a served cluster node, the listener runs in the same loop (:mod:`exdbsql.cluster.threads.event_loop`).
@@ -20,26 +20,21 @@ import multiprocessing
 import socket
 import threading
 from collections.abc import Callable, Mapping
-from functools import partial
 from typing import Any, Final
 
 from exdbsql.auth.authenticator import Authenticator, AuthPolicy
 from exdbsql.auth.limits import Refusable
-from exdbsql.cluster.threads.event_loop import EventLoop
-from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.commands.configuration.setting_definitions import SERVER_VERSION
 from exdbsql.common.address import Address, SharedName
 from exdbsql.common.forking import close_in_children, let_go
 from exdbsql.common.shared_socket import BACKLOG, is_strangers, listen_as
-from exdbsql.common.workers import Workers
 from exdbsql.database.database import Database
 from exdbsql.protocol import messages
+from exdbsql.scheduling.executors import Pools
+from exdbsql.scheduling.scheduler import Scheduler
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.login import Login
-from exdbsql.server.loop_budget import LoopBudget
-from exdbsql.server.scheduler import ScheduledConnection
-from exdbsql.server.time_slices import TimeSlicer
 from exdbsql.session.session import Session
 
 RESERVED_CONNECTIONS: Final = 3
@@ -48,10 +43,10 @@ CLOSING_TIMEOUT_S: Final = 5.0
 EXIT_TIMEOUT_S: Final = 0.5
 """Replaces `CLOSING_TIMEOUT_S` when the program exits."""
 LAST_STATEMENTS_S: Final = 1.0
-"""For statements that were stopped in vain all that time: ALTER CLUSTER STOP, which waits for other nodes, or a function that does not return."""
+"""The last wait for statements that cannot be cancelled, such as ALTER CLUSTER STOP or a Python function."""
 
 
-class SqlService:
+class SqlService(Scheduler):
     """Listens at an address and serves a database. `start` and `stop` may be called from any thread.
 
     Args:
@@ -77,23 +72,15 @@ class SqlService:
         auth: AuthPolicy | None = None,
         settings: Mapping[str, str] | None = None,
     ) -> None:
-        self.database = database
+        super().__init__(database, Pools(workers, max_connections + RESERVED_CONNECTIONS))
         self.address = address
         self.max_connections = max_connections
         self.frame_limit = frame_limit
         self.server_files = server_files
-        self.statements = Workers(workers, "exdbsql-statement")
-        self.time_slices = TimeSlicer(self.statements)
-        self.calls = Workers(max_connections + RESERVED_CONNECTIONS, "exdbsql-call")
-        self.loop_budget = LoopBudget(partial(self.run_later, may_wait=True))
-        self.links: set[ScheduledConnection[Any]] = set()
         self.logins: set[Refusable] = set()
         self.authenticator = Authenticator(auth or AuthPolicy(), lambda: database.engine.dictionary.access)
         self._settings = settings or {}
         self.is_stopping = False
-        self.loop = EventLoop()
-        self.selector = self.loop.selector
-        self.fibers = Fibers(self.loop)
         self._thread = threading.Thread(target=self._run, name="exdbsql-service", daemon=True)
         self._server: asyncio.Server | None = None
 
@@ -105,17 +92,17 @@ class SqlService:
         """
         close_in_children(self)
         self._thread.start()
-        try:  # all in that thread: this one may have a loop that runs
+        try:  # the calling thread may be running another event loop
             self._server = asyncio.run_coroutine_threadsafe(self._listen(), self.loop).result()
         except BaseException:
             self.loop.call_soon_threadsafe(self.loop.stop)
             self._thread.join()
             raise
-        self.time_slices.start()
+        self.pools.time_slices.start()
         atexit.register(self._stop_at_exit)
 
     def after_fork(self) -> None:
-        """In a forked process: have neither the port nor the clients."""
+        """Close the inherited sockets in a forked process."""
         let_go(self.loop.descriptors())
 
     async def _listen(self) -> asyncio.Server:
@@ -163,9 +150,9 @@ class SqlService:
                 self._end_threads()
 
     def _end_threads(self, stop_listener: Callable[[], object] | None = None) -> None:
-        self.time_slices.stop()
-        self.statements.end(wait=True, timeout_s=LAST_STATEMENTS_S)
-        self.calls.end(wait=False)
+        self.pools.time_slices.stop()
+        self.pools.statements.end(wait=True, timeout_s=LAST_STATEMENTS_S)
+        self.pools.calls.end(wait=False)
         try:
             if stop_listener is not None:
                 stop_listener()
@@ -245,12 +232,3 @@ class SqlService:
             session.close()
             raise
         return session
-
-    def run_later(self, work: Callable[[], None], *, may_wait: bool) -> None:
-        """Run a function in the pool."""
-        with contextlib.suppress(RuntimeError):  # the pool is shut down: the service has ended
-            (self.calls if may_wait else self.statements).submit(work)
-
-    def in_loop(self, callback: Callable[..., None], *arguments: Any) -> None:
-        """Schedule a function on the event loop from a pool thread."""
-        self.selector.post(partial(callback, *arguments))

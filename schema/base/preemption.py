@@ -1,7 +1,7 @@
 """Lets a scheduler pause a thread that computes, and tells the scheduler which threads only wait.
 
 Python cannot suspend a thread from outside. Long loops therefore contain a yield point, ``if preempted: give_way()``.
-It costs a few nanoseconds while no thread is asked to pause. :mod:`exdbsql.server.time_slices` is the scheduler.
+It costs a few nanoseconds while no thread is asked to pause. :mod:`exdbsql.scheduling.time_slices` is the scheduler.
 """
 
 import threading

@@ -9,9 +9,9 @@ import pytest
 import exdbsql
 from exdbsql.common.pages import pack_columns, unpack_page
 from exdbsql.protocol.messages import PAGE_ROWS
+from exdbsql.scheduling.executors import Executor
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types import codec
-from exdbsql.server.executors import Executor
 from exdbsql.server.request_handler import RequestHandler
 
 COLUMNS = [
@@ -59,7 +59,7 @@ def test_a_result_of_several_pages(service, database):
 
 @pytest.mark.parametrize(("page_rows", "kind"), [(PAGE_ROWS, bytes), (-PAGE_ROWS, list)])
 def test_only_a_client_that_asks_gets_columns(service, page_rows, kind):
-    handler = RequestHandler(Executor(service.database.open_session(), service), 1 << 20)
+    handler = RequestHandler(Executor(service.database.open_session(), service.database, service.pools), 1 << 20)
     frame = handler.reply((1, "execute", [QUERY, None, page_rows], 100))
     assert type(codec.unpack(frame[4:])[2][2]) is kind
 

@@ -8,8 +8,8 @@ import pytest
 import exdbsql
 from exdbsql.protocol.messages import COMPACT, PAGE_ROWS
 from exdbsql.protocol.wire_socket import WireSocket
+from exdbsql.scheduling.executors import Executor
 from exdbsql.schema.types import codec
-from exdbsql.server.executors import Executor
 from exdbsql.server.request_handler import RequestHandler
 from waiting import eventually
 
@@ -23,7 +23,7 @@ def ask(handler, operation, *arguments):
 
 @pytest.fixture
 def handler(service):
-    return RequestHandler(Executor(service.database.open_session(), service), 8 << 20)
+    return RequestHandler(Executor(service.database.open_session(), service.database, service.pools), 8 << 20)
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import exdbsql
 from exdbsql.engine.txn.sequences import BLOCK, SequenceValues
 
 from ..real_nodes import nodes
-from .test_executors import runner, serving
+from ..scheduling.test_executors import runner, serving
 
 INSERT = "INSERT INTO counted (n) VALUES (1) RETURNING id"
 

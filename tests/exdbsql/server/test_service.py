@@ -15,8 +15,8 @@ from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.protocol import messages as protocol
 from exdbsql.protocol.messages import LENGTH
+from exdbsql.scheduling import scheduler
 from exdbsql.schema.errors import InterfaceError, OperationalError, ProtocolError
-from exdbsql.server import scheduler
 from exdbsql.server.service import RESERVED_CONNECTIONS, SqlService
 
 

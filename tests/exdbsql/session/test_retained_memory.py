@@ -15,9 +15,9 @@ from exdbsql.monitoring import statements
 from exdbsql.pgwire.backend import message
 from exdbsql.pgwire.handler import MessageHandler
 from exdbsql.pgwire.output import Output
+from exdbsql.scheduling.executors import Executor
 from exdbsql.schema.base import caches
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.server.executors import Executor
 from exdbsql.session.limits import held_state, memory_budget
 
 MB = 2**20
@@ -156,7 +156,7 @@ def test_a_session_cannot_hoard_on_a_full_node(database, session, script):
 
 @pytest.mark.parametrize("kind", ["statements", "portals"])
 def test_named_statements_and_portals_cannot_hoard_on_a_full_node(database, session, kind):
-    executor = Executor(session, Mock())
+    executor = Executor(session, Mock(), Mock())
     executor.is_in_pool = True
     handler = MessageHandler(executor, Output(session, Mock()), MB)
     session.run("BEGIN")

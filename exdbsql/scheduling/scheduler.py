@@ -7,8 +7,8 @@
    the outcome of a commit in transit unknown to the client.
 
 A protocol subclasses :class:`ScheduledConnection`. Its constructor sets `_handler`. It passes its input to `_submit`,
-or appends it to `_queue` and then calls `_run_next`. The input is opaque to the scheduler, and replies are bytes. The handler passes long work
-to the pool through the connection's :class:`~exdbsql.server.executors.Executor`.
+or appends it to `_queue` and then calls `_run_next`. The input is opaque to the scheduler, and replies are bytes. The
+handler passes long work to the pool through the connection's :class:`~exdbsql.scheduling.executors.Executor`.
 """
 
 import asyncio
@@ -17,19 +17,19 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
+from typing import Any, Final, Generic, Protocol, TypeVar
 
 from exdbsql.auth.tls_transport import TlsTransport
+from exdbsql.cluster.threads.event_loop import EventLoop
+from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.cancellation import StatementCancelled
+from exdbsql.database.database import Database
+from exdbsql.scheduling.executors import SHARE, Executor, Pools
+from exdbsql.scheduling.idle_timeout import IdleTimeout
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.server.executors import SHARE, Executor
-from exdbsql.server.idle_timeout import IdleTimeout
 from exdbsql.session.session import Session
-
-if TYPE_CHECKING:
-    from exdbsql.server.service import SqlService
 
 Input = TypeVar("Input")
 Input_contra = TypeVar("Input_contra", contravariant=True)
@@ -60,16 +60,30 @@ class Handler(Protocol[Input_contra]):
         """Roll back and close the session."""
 
 
+class Scheduler:
+    """The event loop and the thread pools of a served database, and its open connections (`links`)."""
+
+    def __init__(self, database: Database, pools: Pools) -> None:
+        self.database, self.pools = database, pools
+        self.links: set[ScheduledConnection[Any]] = set()
+        self.loop = EventLoop()
+        self.selector = self.loop.selector
+        self.fibers = Fibers(self.loop)
+
+    def in_loop(self, callback: Callable[..., None], *arguments: Any) -> None:
+        """Schedule a function on the event loop from any thread."""
+        self.selector.post(partial(callback, *arguments))
+
+
 class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     """A client connection of any protocol. Methods run in the event loop's thread unless they state otherwise."""
 
     _transport: asyncio.Transport
     _handler: Handler[Input]
 
-    def __init__(self, service: "SqlService", session: Session) -> None:
-        assert service.fibers is not None
-        self._service, self._fibers = service, service.fibers
-        self._session, self._executor = session, Executor(session, service)
+    def __init__(self, scheduler: Scheduler, session: Session) -> None:
+        self._scheduler, self._fibers = scheduler, scheduler.fibers
+        self._session, self._executor = session, Executor(session, scheduler.database, scheduler.pools)
         self._cancellation, self._descriptor = session.cancellation, -1
         self._queue: deque[Input] = deque()
         self._running: Input | None = None
@@ -82,16 +96,16 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._idle_timeout = IdleTimeout(session, self._terminate)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """Register the connection with the service."""
+        """Register the connection with the scheduler."""
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
-        self._service.links.add(self)
-        disconnect = partial(self._service.in_loop, self._end_by_command)
+        self._scheduler.links.add(self)
+        disconnect = partial(self._scheduler.in_loop, self._end_by_command)
         self._session.activity.serve(transport.get_extra_info("peername"), disconnect, self._cancel_by_command)
         self._descriptor = transport.get_extra_info("socket").fileno()
         receiver = transport if isinstance(transport, TlsTransport) else self
         self._is_plain = receiver is self and os.name == "posix"
-        self._service.selector.readers[self._descriptor] = receiver.data_received, transport
+        self._scheduler.selector.readers[self._descriptor] = receiver.data_received, transport
 
     @abstractmethod
     def _refuse(self, error: Error) -> None:
@@ -227,7 +241,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     def _cancel_by_command(self) -> None:
         """``pg_cancel_backend``, in the thread of its caller. The event loop repeats it for the same request."""
         if self._running is not None:
-            self._service.in_loop(self._cancel, self._executor.request)
+            self._scheduler.in_loop(self._cancel, self._executor.request)
         self._session.cancel()
 
     def _interrupt(self) -> None:
@@ -237,7 +251,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
             self._cancel_again = None
         executor = self._executor
         if executor.cancelled == executor.request or executor.ending is not None:
-            if self._running is not None and self in self._service.links:
+            if self._running is not None and self in self._scheduler.links:
                 self._cancel_again = asyncio.get_running_loop().call_later(CANCEL_AGAIN_S, self._interrupt)
             self._session.cancel()
 
@@ -249,7 +263,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._may_serve = self._writes_directly = False
         self._queue.clear()
         self._idle_timeout.stop()
-        self._service.selector.readers.pop(self._descriptor, None)
+        self._scheduler.selector.readers.pop(self._descriptor, None)
         executor = self._executor
         executor.ending = executor.ending or OperationalError(
             "connection to client lost", sqlstate=states.CONNECTION_FAILURE
@@ -274,14 +288,14 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
 
     def _end_session(self) -> None:
         self._is_running = True
-        self._service.run_later(self._close_session, may_wait=False)
+        self._scheduler.pools.run_later(self._close_session, may_wait=False)
 
     def _close_session(self) -> None:
         """Runs in a pool thread."""
         try:
             self.let_go()
         finally:
-            self._service.in_loop(self._service.links.discard, self)
+            self._scheduler.in_loop(self._scheduler.links.discard, self)
 
     def end(self, error: Error) -> None:
         """Begin the shutdown (rule 3)."""
@@ -294,7 +308,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
 
     def _end_by_command(self, error: Error) -> None:
         """``pg_terminate_backend``, or the loss of an advisory lock. A client that does not read is cut off."""
-        if self in self._service.links:
+        if self in self._scheduler.links:
             self.end(error)
             asyncio.get_running_loop().call_later(TERMINATE_S, self.cut_off)
 

@@ -1,4 +1,4 @@
-"""The connection phase: TLS, the startup packet and SCRAM, or a CancelRequest."""
+"""The connection phase of PostgreSQL's protocol: TLS, the startup packet and SCRAM, or a CancelRequest."""
 
 from collections.abc import Generator
 from typing import TYPE_CHECKING
@@ -40,7 +40,7 @@ def log_in(login: "Login") -> Generator[None, None, None]:
     except BaseException:
         session.close()
         raise
-    login.admit(PostgresConnection(login.service, session))
+    login.admit(PostgresConnection(login.service, session, login.service.frame_limit))
 
 
 def _receive(login: "Login", *, is_password: bool = False) -> Generator[None, None, bytes]:

@@ -9,22 +9,23 @@ The switch to a pool thread and back costs more than a small statement. These th
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import Any, Final, TypeVar, cast
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.result import Answer, Parameters
+from exdbsql.common.workers import Workers
+from exdbsql.database.database import Database
 from exdbsql.replication import commit_ids
+from exdbsql.scheduling.loop_budget import LoopBudget
+from exdbsql.scheduling.time_slices import Task, TimeSlicer
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords, first_word
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.server.time_slices import Task
 from exdbsql.session.plans import SHORT_TEXT
 from exdbsql.session.session import Session
-
-if TYPE_CHECKING:
-    from exdbsql.server.service import SqlService
 
 T = TypeVar("T")
 
@@ -36,6 +37,21 @@ _ENDS_WORK: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})
 _CHANGES_SESSION: Final = frozenset({"BEGIN", "START", "SAVEPOINT", "RELEASE", "SET", "RESET", "DEALLOCATE"})
 _MAX_UTILITY_LENGTH: Final = 200
 _KEPT_UTILITIES: Final = 32
+
+
+class Pools:
+    """The threads that all connections share: `workers` for statements, and `callers` to wait for other nodes."""
+
+    def __init__(self, workers: int, callers: int) -> None:
+        self.statements = Workers(workers, "exdbsql-statement")
+        self.time_slices = TimeSlicer(self.statements)
+        self.calls = Workers(callers, "exdbsql-call")
+        self.loop_budget = LoopBudget(partial(self.run_later, may_wait=True))
+
+    def run_later(self, work: Callable[[], None], *, may_wait: bool) -> None:
+        """Run a function in a pool thread, unless the pools have been shut down."""
+        with suppress(RuntimeError):
+            (self.calls if may_wait else self.statements).submit(work)
 
 
 class Executor:
@@ -51,12 +67,12 @@ class Executor:
         is_in_pool: whether the caller runs within `offload`.
     """
 
-    def __init__(self, session: Session, service: "SqlService") -> None:
+    def __init__(self, session: Session, database: Database, pools: Pools) -> None:
         self.session = session
         self.request, self.cancelled, self.share = 0, -1, SHARE
         self.ending: Error | None = None
         self.keeps_settings = self.checks_types = self.is_in_pool = False
-        self._service, self._budget, self._database = service, service.loop_budget, service.database
+        self._pools, self._budget, self._database = pools, pools.loop_budget, database
         self._task = Task(session.cancellation, is_sending=session.streams.may_pause)
         self._plans, self._locks, self._forecast = session.plans, session.coordination, session.forecast
         self._run: Callable[..., Answer] = session.run
@@ -156,17 +172,17 @@ class Executor:
         """Call `work` in the bounded pool. Work that `may_wait` for other nodes gets a thread outside that bound."""
         if self.is_in_pool:
             return work()
-        service, call, commit_id = self._service, Call(), commit_ids.current.get()
+        pools, call, commit_id = self._pools, Call(), commit_ids.current.get()
 
         def execute() -> None:
             commit_ids.current.set(commit_id)
             try:
-                call.settle((work() if may_wait else service.time_slices.run(self._task, work),))
+                call.settle((work() if may_wait else pools.time_slices.run(self._task, work),))
             except BaseException as error:  # noqa: BLE001 - the fiber raises it
                 call.settle([error])
 
         self.is_in_pool = True
-        service.run_later(execute, may_wait=may_wait)
+        pools.run_later(execute, may_wait=may_wait)
         call.wait()
         self.is_in_pool = False
         if isinstance(call.result, list):

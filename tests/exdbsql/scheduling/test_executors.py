@@ -13,10 +13,10 @@ import exdbsql
 from exdbsql.cluster.threads.fibers import Fibers, offload
 from exdbsql.common.address import Address
 from exdbsql.common.cancellation import StatementCancelled
+from exdbsql.scheduling import loop_budget
+from exdbsql.scheduling.executors import Executor
+from exdbsql.scheduling.loop_budget import PROBATION_RUNS
 from exdbsql.schema.base.preemption import is_scheduled, preempted
-from exdbsql.server import loop_budget
-from exdbsql.server.executors import Executor
-from exdbsql.server.loop_budget import PROBATION_RUNS
 from exdbsql.server.request_handler import RequestHandler
 from exdbsql.server.service import SqlService
 from waiting import eventually
@@ -36,7 +36,7 @@ def serving(database):
 
 def runner(service):
     """A function that runs a statement in a new session, and tells where it ended."""
-    executor = Executor(service.database.open_session(), service)
+    executor = Executor(service.database.open_session(), service.database, service.pools)
 
     def finish(answer, _):
         run.rows = answer[1]

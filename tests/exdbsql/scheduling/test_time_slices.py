@@ -9,10 +9,10 @@ import pytest
 
 import exdbsql
 from exdbsql.common.cancellation import BUSY, Cancellation
+from exdbsql.scheduling import time_slices
+from exdbsql.scheduling.time_slices import PATIENCE_S, Task, choose
 from exdbsql.schema.base.preemption import preempted
-from exdbsql.server import time_slices
 from exdbsql.server.service import RESERVED_CONNECTIONS
-from exdbsql.server.time_slices import PATIENCE_S, Task, choose
 from waiting import DEADLINE_S, eventually
 
 JOIN = "SELECT count(*) FROM generate_series(1, 9999) a, generate_series(1, 9999) b, generate_series(1, 9999) c WHERE a + b < -c"
@@ -77,12 +77,12 @@ def test_a_new_session_stops_statements_while_all_workers_are_busy(service, data
 def test_paused_statements_time_out_and_others_finish(service):
     finite = "SELECT count(*) FROM generate_series(1, 500) a, generate_series(1, 500) b WHERE a + b <= 501"
     with running(service, [JOIN] * 8), connect(service, "native") as other:
-        eventually(lambda: sum(task.is_paused for task in list(service.time_slices._tasks.values())) >= 5)
+        eventually(lambda: sum(task.is_paused for task in list(service.pools.time_slices._tasks.values())) >= 5)
         assert other.execute(finite).fetchone() == (125_250,)
         other.execute("SET statement_timeout = 100")
         assert sqlstate_of(other, JOIN) == "57014"
-    assert not service.time_slices._tasks
-    assert not service.statements._exempt
+    assert not service.pools.time_slices._tasks
+    assert not service.pools.statements._exempt
 
 
 def test_work_without_a_yield_point_does_not_keep_its_worker(service, database, monkeypatch):
@@ -98,7 +98,7 @@ def test_work_without_a_yield_point_does_not_keep_its_worker(service, database, 
 
 
 def test_pg_cancel_backend_reaches_a_request_that_is_not_yet_cancellable(service, monkeypatch):
-    run, has_begun, is_cancelled = service.time_slices.run, threading.Event(), threading.Event()
+    run, has_begun, is_cancelled = service.pools.time_slices.run, threading.Event(), threading.Event()
 
     def run_late(task, work):
         if not has_begun.is_set():
@@ -106,7 +106,7 @@ def test_pg_cancel_backend_reaches_a_request_that_is_not_yet_cancellable(service
             assert is_cancelled.wait(DEADLINE_S)
         return run(task, work)
 
-    monkeypatch.setattr(service.time_slices, "run", run_late)
+    monkeypatch.setattr(service.pools.time_slices, "run", run_late)
     with running(service, [JOIN]) as clients:
         [(pid, (_, outcome))] = clients.items()
         assert has_begun.wait(DEADLINE_S)
@@ -143,13 +143,13 @@ def test_statements_have_yield_points(database, monkeypatch, sql):
 
 @pytest.mark.parametrize("sql", ["{}", "COPY ({}) TO STDOUT"])
 def test_sending_a_result_can_pause_and_counts_as_one_statement(service, monkeypatch, sql):
-    run, seen = service.time_slices.run, []
+    run, seen = service.pools.time_slices.run, []
 
     def run_preempted(task, work):
         def preempt_and_work():
             if was_sending:
                 observe = lambda: seen.append((task.running.thread, task.is_preemptible, task.used_s >= 1000))
-                with service.time_slices._lock:  # the timer would withdraw the request to pause
+                with service.pools.time_slices._lock:  # the timer would withdraw the request to pause
                     preempted[task.thread] = observe
                     client_session.streams.check_sending()
             return work()
@@ -159,7 +159,7 @@ def test_sending_a_result_can_pause_and_counts_as_one_statement(service, monkeyp
 
     with connect(service, "postgresql") as client:
         (client_session,) = [link._handler.session for link in list(service.links)]
-        monkeypatch.setattr(service.time_slices, "run", run_preempted)
+        monkeypatch.setattr(service.pools.time_slices, "run", run_preempted)
         client.pgconn.send_query(sql.format("SELECT generate_series(1, 1000000000000)").encode())
         eventually(lambda: seen)
     assert seen[0] == (0, True, True)
