@@ -1,4 +1,4 @@
-"""Atomic copies of containers that another thread may modify.
+"""Copies of containers that another thread may modify.
 
 A single C call is not always atomic. Python 3.11 may run the garbage collector at any container allocation, and a
 destructor may then switch threads. Later versions collect only between instructions ("What's New In Python 3.12",
@@ -12,29 +12,41 @@ gh-97922).
 - ``reversed(d)`` holds a position in the hash table, and overruns it if the table shrinks while the length is
   unchanged.
 
-`slice_of` and `copy_of` first release an empty container. The interpreter reuses it from its free list without a
-collection.
+The functions here therefore create their result first, and then fill it.
 """
 
 from collections.abc import Reversible
+from contextlib import suppress
 from itertools import chain, islice
+from sys import maxsize
 from typing import TypeVar
 
 K = TypeVar("K")
 V = TypeVar("V")
 
 
-def slice_of(shared: list[V], start: int, stop: int | None) -> list[V]:
-    """``shared[start:stop]``."""
-    part = slice(start, stop)  # allocates too
-    return [] or shared[part]  # the spare
+def slice_of(shared: list[V], start: int, stop: int) -> list[V]:
+    """``shared[start:stop]``, for bounds that are not negative. It is atomic if `start` is 0."""
+    if 4 * start > 3 * stop:  # indexing a few items is cheaper than skipping many
+        try:
+            return list(map(shared.__getitem__, range(start, stop)))
+        except IndexError:
+            pass
+    return list(islice(shared, start, stop if stop < maxsize else None))
 
 
 def copy_of(shared: dict[K, V]) -> dict[K, V]:
-    """``shared.copy()``."""
-    return {} or shared.copy()  # the spare
+    """``shared.copy()``. An entry that changes meanwhile has its old or its new state."""
+    try:
+        return dict(shared)
+    except RuntimeError:  # keys with equal hashes were compared in Python code, which let a writer run
+        copy = {}
+        for key in list(shared):
+            with suppress(KeyError):
+                copy[key] = shared[key]
+        return copy
 
 
 def last_of(shared: Reversible[V], most: int) -> list[V]:
     """Return the last items in reverse order, atomically."""
-    return list(islice(chain.from_iterable(map(reversed, (shared,))), most))
+    return list(islice(chain.from_iterable(map(reversed, (shared,))), most if most < maxsize else None))

@@ -19,7 +19,7 @@ from operator import attrgetter
 from typing import Any, Final, TypeAlias
 from uuid import UUID
 
-from exdbsql.engine.mvcc.atomic import slice_of
+from exdbsql.engine.mvcc.atomic import last_of, slice_of
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.schema.values.enum_value import EnumValue
 
@@ -69,7 +69,7 @@ class SortedBlocks:
         if not blocks:
             return []
         if near is None and far is None:  # the first or last entries, usually from one block
-            found = slice_of(blocks[-1], -size, None)[::-1] if reverse else slice_of(blocks[0], 0, size)
+            found = last_of(blocks[-1], size) if reverse else slice_of(blocks[0], 0, size)
             if len(found) == size:
                 return found
         last = len(blocks) - 1
@@ -90,7 +90,7 @@ class SortedBlocks:
             found = slice_of(block, position - size if position > size else 0, position)
             while len(found) < size and at and (far is None or not fences[at - 1] < far[0]):
                 at -= 1
-                found[:0] = slice_of(blocks[at], len(found) - size, None)
+                found[:0] = last_of(blocks[at], size - len(found))[::-1]
             if far is not None and found and not far[0] < found[0]:
                 del found[: (bisect_right if far[1] else bisect_left)(found, far[0])]
             found.reverse()
