@@ -31,10 +31,10 @@ LAYERS = {
 Counts = Mapping[str, float]
 
 
-def count(command: Sequence[object], files: Sequence[Path]) -> tuple[list[Counter[str]], float]:
-    """Return each node's counts while a command runs, and the duration in seconds."""
+def count(commands: Sequence[Sequence[object]], files: Sequence[Path]) -> tuple[list[Counter[str]], float]:
+    """Return each node's counts while the commands run, and the duration in seconds."""
     before, start = list(map(read_counts, files)), time.monotonic()
-    run_together([command])
+    run_together(commands)
     return [read_counts(file) - old for file, old in zip(files, before, strict=True)], time.monotonic() - start
 
 
@@ -45,15 +45,15 @@ def measure(options: argparse.Namespace) -> Counts:
         program = [str(Path(__file__).with_name("counting_node.py")), folder, options.unit]
         with exdbsql_nodes(options.nodes, options.flush, cluster=True, program=program) as urls:
             files = list(Path(folder).iterdir())
-            run = [pgbench, "-n", "-M", "prepared", urls[0], "-t"]
+            runs = [[pgbench, "-n", "-M", "prepared", url, "-t"] for url in urls]
             run_together([[pgbench, "-i", urls[-1]]])
-            run_together([[*run, 50]])
-            idle, idle_s = count(["sleep", 1], files)
-            short, short_s = count([*run, 10], files)
-            long, long_s = count([*run, 10 + options.transactions], files)
+            run_together([*run, 50] for run in runs)
+            idle, idle_s = count([["sleep", 1]], files)
+            short, short_s = count([[*run, 10] for run in runs], files)
+            long, long_s = count([[*run, 10 + options.transactions] for run in runs], files)
     for nodes, weight in (long, 1), (short, -1), (idle, (short_s - long_s) / idle_s):
         for function, number in sum(nodes, Counter()).items():
-            result[function] = result.get(function, 0) + number * weight / options.transactions
+            result[function] = result.get(function, 0) + number * weight / options.transactions / options.nodes
     return result
 
 
@@ -74,12 +74,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--functions", action="store_true", help="list the functions of each layer")
     parser.add_argument("--unit", choices=["calls", "bytecodes"], default="calls")
-    parser.add_argument("--nodes", type=int, default=1, help="size of the cluster; the client starts on a follower")
+    parser.add_argument("--nodes", type=int, default=1, help="size of the cluster; each node has one client")
     parser.add_argument("--flush", action="store_true", help="use durable nodes")
     parser.add_argument("--transactions", type=int, default=300)
     options = parser.parse_args()
     report(
-        f"Means of {options.transactions} transactions of one client on a cluster of {options.nodes}.",
+        f"Means of {options.transactions} transactions per node, on a cluster of {options.nodes}.",
         table(measure(options), options.unit, options.functions),
     )
 
