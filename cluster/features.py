@@ -3,7 +3,7 @@
 Each node announces the highest level that it supports in its handshake. A log entry activates a level. From that entry
 on, the cluster refuses nodes with a lower level. Until then, members can be downgraded.
 
-A log starts at level 0, and no node is ready before a level is active (:mod:`exdbsql.cluster.host.first_level`).
+A log starts at level 0, and no node is ready below `LOWEST_LEVEL` (:mod:`exdbsql.cluster.host.first_level`).
 """
 
 import json
@@ -20,9 +20,6 @@ log = logging.getLogger("exdbsql.cluster")
 
 LOWEST_LEVEL: Final = 2
 """The lowest level of a peer, and of a cluster in which this node is ready."""
-
-LEVEL_2_DDL: Final = 2
-"""DDL and definitions that a node of level 1 rejects or applies differently."""
 
 COLUMN_BATCHES: Final = 2
 """Snapshots that store rows by column."""

@@ -279,9 +279,9 @@ class Database(EngineState):
 
     # Definitions
 
-    def execute_ddl_in(self, transaction: Transaction, statement: DdlStatement, text: str) -> None:
+    def execute_ddl_in(self, transaction: Transaction, statement: DdlStatement) -> None:
         """Implement `Transaction.execute_ddl`."""
-        execute_in_transaction(self, transaction, statement, text)
+        execute_in_transaction(self, transaction, statement)
 
     def drop_temporary_in(self, transaction: Transaction) -> None:
         """Implement `Transaction.drop_temporary`."""
@@ -292,7 +292,7 @@ class Database(EngineState):
         while True:
             transaction = self.begin()
             try:
-                transaction.execute_ddl(statement, "")
+                transaction.execute_ddl(statement)
                 transaction.commit()
                 return
             except ConflictError:

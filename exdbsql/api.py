@@ -353,7 +353,7 @@ def join_cluster(
         disk=storage,
         synchronised=synchronised,
         diverged=replication.diverged,
-        first_command=None if seed is None else lambda: seed.pending_command(engine, node.feature_level),
+        first_command=None if seed is None else lambda: seed.pending_command(engine),
         restored=None if staged is None else staged.replicated_state(params),
         peer_service=replication.sql_addresses,
         sequences=ReplicatedSequences(engine.sequences),

@@ -1,6 +1,6 @@
 """DDL as a log applies it, for tests that drive engines without a cluster."""
 
-from exdbsql.engine.compat.text_ddl import marked
+from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -10,7 +10,7 @@ from exdbsql.schema.types import codec
 
 def execute_ddl(transaction, text):
     for statement in parse_ddl(text, transaction.dictionary.types):
-        transaction.execute_ddl(statement, text)
+        transaction.execute_ddl(statement)
 
 
 def apply_prepared(database, position, prepared, *, is_origin=False):
@@ -31,6 +31,16 @@ def apply_ddl(database, position, text):
         transaction.end()
         return error
     return apply_prepared(database, position, prepared, is_origin=True)
+
+
+def marked(text):
+    """A statement as a node of feature level 1 logged it."""
+    return text + (" " if text.endswith("*/") else "") + "\n/* coercion rules 2 */"
+
+
+def replay_text(database, text):
+    """Apply a statement from a log of feature level 1. Return its error, or None."""
+    return text_ddl.apply_statement(database, database.head[1] + 1, "ddl1", marked(text))
 
 
 def text_entry(text):

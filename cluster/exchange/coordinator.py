@@ -403,7 +403,7 @@ class ExchangeCoordinator:
         self._told[sender, name] = vectors
         if len(self._told) > MANY:  # most come to nothing: their origin has no more than this node
             del self._told[next(iter(self._told))]
-        self._answers.send(sender, name, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors), True))
+        self._answers.send(sender, name, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors)))
 
     def _ship(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         wanted = frames.vectors_from_wire(fields[0])

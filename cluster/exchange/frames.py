@@ -19,15 +19,13 @@ LOST         anyone  nothing: what the origin and this node told each other may 
 PROGRESS     anyone  phase, rows done, total
 ============ ======= ===========================================================================================
 
-VECTORS, WANT and SHIPPED end with true, without which a node of feature level 1 sends no PROGRESS and no columns. A
-SHIPMENT with changes also ends with true, and has them by column: keys, rows, origins (only the first if all are equal)
+A SHIPMENT with changes ends with true, and has them by column: keys, rows, origins (only the first if all are equal)
 and counters (only the first if they are consecutive).
 """
 
 import struct
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
-from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.cluster.transport.frames import EXCHANGE
@@ -246,9 +244,7 @@ class ShipmentReader:
 def _changes(packed: bytes, by_column: bool) -> ChangeColumns:
     parts = unpack_rows(packed)
     if not by_column:
-        if set(map(len, parts)) - {4}:
-            raise ProtocolError("a change is malformed")
-        parts = [tuple(map(itemgetter(at), parts)) for at in range(4)]
+        parts = [] if parts else [()] * 4
     if len(parts) != 4:
         raise ProtocolError("a shipment is malformed")
     keys, rows, origins, counters = parts

@@ -233,7 +233,7 @@ class Scatter(Operation):
         for target in group:
             if target in self._targets:
                 self._unprepared.add(target)
-                self._send(target, frames.SHIPPED, self._keep, True)
+                self._send(target, frames.SHIPPED, self._keep)
         self._streams -= 1
         self._go_on()
 
@@ -331,7 +331,7 @@ class Gather(Operation):
                 for origin, counter in theirs.items():
                     vector[origin] = max(vector.get(origin, 0), counter)
         self._reader, self._announced = frames.ShipmentReader(), 0
-        self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered), True)
+        self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered))
 
     def progress(self) -> Progress:
         if self._left:

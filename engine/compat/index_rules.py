@@ -1,4 +1,4 @@
-"""Certifies writes against partial and expression indexes exactly as a node of an earlier feature level does.
+"""Replays the certification of writes against partial and expression indexes below feature level 2.
 
 All members must reach the same outcome (R2), so every entry is certified under the rules of the level that is active at
 its position. Queries need the current values, and the index holds these. The few rows with a different old value are
@@ -20,11 +20,10 @@ from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.overrides import Overrides, overriding
-from exdbsql.schema.errors import Error, IntegrityError
-from exdbsql.schema.model.table import REPLICATED, IndexDef
+from exdbsql.schema.errors import Error
+from exdbsql.schema.model.table import IndexDef
 
 
 @dataclass(slots=True)
@@ -40,7 +39,6 @@ class _OldIndex:
 class OldIndexRules:
     """The :class:`~exdbsql.engine.txn.certification.IndexRules` of a feature level."""
 
-    level: int
     rules: Overrides
 
     def violation(self, store: TableStore, writes: Mapping[Key, Row | None], indexes: Iterable[Index]) -> Error | None:
@@ -52,23 +50,8 @@ class OldIndexRules:
                 elif (violation := constraints.index_violation(store, index, writes)) is not None:
                     return violation
         except Error as error:
-            if constraints.newest_violation(store, writes) is None:
-                error.hint = (
-                    f"Until feature level {self.level + 1} is active, rows must also satisfy the index as older nodes "
-                    "evaluate it."
-                )
-                if isinstance(error, IntegrityError):
-                    error.table = None  # ON CONFLICT cannot find the other row, so a retry would not help
             return error
         return None
-
-    def differ(self, index: ComputedIndex, rows: Iterable[Row | None]) -> bool:
-        """Whether these rules give one of the rows another unique value, or an error."""
-        verify = self._old(index).verify
-        try:
-            return any(not same(verify(row), index.value_of(row)) and index.unique for row in filter(None, rows))
-        except Error:
-            return True
 
     def _old(self, index: ComputedIndex) -> _OldIndex:
         old: _OldIndex = index.variants.get(self) or index.variants.setdefault(self, self._compile(index))
@@ -100,7 +83,7 @@ class OldIndexRules:
                 claimed.add(value)
 
 
-_BY_LEVEL: Final = {0: OldIndexRules(0, LEVEL_0_RULES), 1: OldIndexRules(1, LEVEL_1_RULES)}
+_BY_LEVEL: Final = {0: OldIndexRules(LEVEL_0_RULES), 1: OldIndexRules(LEVEL_1_RULES)}
 
 
 def use_level(database: Database, level: int) -> None:
@@ -112,16 +95,6 @@ def use_level(database: Database, level: int) -> None:
                 if (different := index.variants.popitem()[1].different) is not None:
                     store.retired.remove(weakref.ref(different))
                     store.adopt_indexes(store.indexes)
-
-
-def depends_on_level(transaction: Transaction) -> bool:
-    """Whether level 1 gives a replicated row of the transaction another unique value, or an error."""
-    return any(
-        _BY_LEVEL[1].differ(index, overlay.writes.values())
-        for store, overlay in transaction.by_table.items()
-        for index in store.checked_indexes
-        if isinstance(index, ComputedIndex) and store.kind is REPLICATED
-    )
 
 
 def _is_taken(index: ComputedIndex, old: _OldIndex, value: Any, writes: Mapping[Key, Row | None]) -> bool:

@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any, Final, NoReturn, TypeVar
 
 from exdbsql.schema.base.overrides import Overrides
-from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.errors import NotSupportedError
 
 AnyFunction = Callable[..., Any]
 F = TypeVar("F", bound=AnyFunction)
@@ -15,7 +15,7 @@ class Level:
     """A feature level. A replacement gets the function that it replaces as its first argument."""
 
     def __init__(self, number: int) -> None:
-        self._missing = f" requires feature level {number + 1} on every member of the cluster"
+        self._number = number
         self.replacements: dict[AnyFunction, AnyFunction] = {}
 
     def replaces(self, *targets: AnyFunction) -> Callable[[F], F]:
@@ -37,11 +37,7 @@ class Level:
 
     def refuse(self, feature: str) -> NoReturn:
         """Raise the error for a feature that this level lacks."""
-        raise NotSupportedError(feature + self._missing, hint="Run the statement again on an upgraded node.")
-
-    def refused_feature(self, error: Error) -> str | None:
-        """The feature that an error of `refuse` names, or None for another error."""
-        return error.message.removesuffix(self._missing) if error.message.endswith(self._missing) else None
+        raise NotSupportedError(f"{feature} is not supported at feature level {self._number}")
 
 
 LEVEL_0: Final = Level(0)

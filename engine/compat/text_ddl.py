@@ -1,6 +1,6 @@
-"""DDL as text: the entries of clusters below feature level 2, and the records in logs of earlier releases.
+"""Replays the DDL that earlier releases logged as text, below feature level 2.
 
-- ``["ddl", text]`` and ``["ddl1", text]``: a statement that is its own transaction. This version only reads them.
+- ``["ddl", text]`` and ``["ddl1", text]``: a statement that is its own transaction.
 - ``["ddl+txn", token, base, texts, sequences, write set]``: a transaction with DDL.
 - ``["ddl", position, texts, sequences, changes, dots]``: the same in the write-ahead log of a standalone database.
 
@@ -29,14 +29,11 @@ from exdbsql.engine.txn.foreign_keys import NO_LINKS, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.base.overrides import overriding
-from exdbsql.schema.ddl.access import restore_sql
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError
-from exdbsql.schema.model.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, TableKind
-from exdbsql.schema.types import codec
 
 STATEMENT: Final = "ddl"
 EXTENDED_STATEMENT: Final = "ddl1"
@@ -47,11 +44,6 @@ T = TypeVar("T")
 
 _LEVEL_1_MARK: Final = "\n/* coercion rules 2 */"
 """Ends each text that is applied under the rules of level 1. A text without it has those of level 0."""
-
-
-def marked(text: str) -> str:
-    """A statement as it is logged. A comment of the user's cannot pass for the mark."""
-    return text + (" " if text.endswith("*/") else "") + _LEVEL_1_MARK
 
 
 def under_rules_of(texts: Sequence[str], work: Callable[..., T], *arguments: Any, **options: Any) -> T:
@@ -65,29 +57,6 @@ def fingerprint(dictionary: Dictionary) -> str:
     ids = sorted([(table.id, table.name) for table in dictionary.tables.values()])
     ids += sorted([(sequence.id, sequence.name) for sequence in dictionary.sequences.values()])
     return hashlib.sha256(repr((dictionary.digest(), dictionary.next_table_id, ids)).encode()).hexdigest()
-
-
-def text_command(token: bytes, prepared: PreparedCommit, *, is_seed: bool = False) -> bytes:
-    """Encode a prepared commit with DDL."""
-    definitions = prepared.definitions
-    assert definitions is not None
-    has_ids = prepared.write_set.tables or prepared.local_changes or definitions.sequences or is_seed
-    base = fingerprint(definitions.base) if has_ids else ""
-    texts = [marked(text) for text in definitions.texts]
-    return codec.pack([TRANSACTION, token, base, texts, sorted(definitions.sequences.items()), prepared.to_bytes()])
-
-
-def seed_command(
-    token: bytes, dictionary: Dictionary, access: Access, sequences: Mapping[int, int], rows: WriteSet
-) -> bytes:
-    """Encode the seed of a cluster. It uses up an id, so every later seed has a wrong fingerprint."""
-    name = "exdbsql_seed"
-    while name in dictionary.relation_names() or name in dictionary.types:
-        name += "_"
-    texts = f"CREATE SEQUENCE {name}", f"DROP SEQUENCE {name}"
-    restore = (restore_sql(access),) if access != INITIAL_ACCESS else ()
-    definitions = DefinitionChange(None, dictionary, dictionary, (), texts + restore, sequences)
-    return text_command(token, PreparedCommit(rows, definitions=definitions), is_seed=True)
 
 
 def apply_statement(database: Database, position: int, kind: str, text: str) -> Error | None:
@@ -185,7 +154,7 @@ def prepare_again(database: Database, texts: Sequence[str], written: Written) ->
         return _despite_conflict(database, texts, written)
     stores = {table.id: _without_rows(database, made, table) for table in made.tables.values()}
     links = relinked(NO_LINKS, made, [(None, table) for table in made.tables.values()], lambda table: stores[table.id])
-    definitions = DefinitionChange(None, base, made, (), tuple(texts))
+    definitions = DefinitionChange(None, base, made, texts=tuple(texts))
     return reserved_again(definitions, [(stores[one], rows) for one, rows in written.items()], links)
 
 
@@ -196,7 +165,7 @@ def _despite_conflict(database: Database, texts: Sequence[str], written: Written
         (holder_of_rows(Table(one, UNKNOWN_TABLE, TableKind.LOCAL, ()), committed.get(one)), rows)
         for one, rows in written.items()
     ]
-    return reserved_again(DefinitionChange(None, base, base, (), tuple(texts)), local, NO_LINKS)
+    return reserved_again(DefinitionChange(None, base, base, texts=tuple(texts)), local, NO_LINKS)
 
 
 def _without_rows(database: Database, made: Dictionary, table: Table) -> TableStore:

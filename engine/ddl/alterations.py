@@ -200,12 +200,6 @@ def first_values(before: Dictionary, old: Table, made: Dictionary, new: Table, t
     return _reporting(new, partial(style.run, first_row))((None,) * len(old.columns))
 
 
-def check_using(step: DdlStatement, before: Dictionary, made: Dictionary) -> None:
-    """Bind the conversion of a step that changes the types of columns."""
-    if isinstance(step, AlterTable) and type_changes(step):
-        row_change(step, before, before.tables[step.name], made, made.tables[step.name])
-
-
 def check_expressions(before: Dictionary, made: Dictionary) -> None:
     """Reject expressions and views that cannot be bound, and volatile generated columns or indexes.
 

@@ -205,8 +205,6 @@ def prepare_with_ddl(
         catalog.base,
         catalog.dictionary,
         catalog.own.keys() - catalog.shared.keys() if local else (),
-        tuple(step.text for step in catalog.steps),
-        catalog.moved_sequences,
         transaction.given_values.renumber,
     )
     write_set = write_set_of(replicated, transaction.position, guarded, waivers_of(transaction, REPLICATED))

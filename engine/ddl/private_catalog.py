@@ -21,7 +21,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.catalogs import PrivateCatalog, Step
+from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.foreign_key_actions import check_parents
 from exdbsql.engine.txn.foreign_keys import Reference, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
@@ -40,7 +40,7 @@ Changed = list[tuple[Table | None, Table | None]]
 
 
 def execute_privately(
-    transaction: "Transaction", catalog: PrivateCatalog, step: Step, *, in_cluster: bool = False
+    transaction: "Transaction", catalog: PrivateCatalog, step: DdlStatement, *, in_cluster: bool = False
 ) -> PrivateCatalog:
     """The catalog after one more statement; rows that the transaction has written move to the tables it makes.
 
@@ -50,7 +50,7 @@ def execute_privately(
         DdlNotSupportedError: `in_cluster`, and the outcome depends on rows that other nodes do not have.
     """
     after = catalog
-    for statement, made in single_steps(catalog.dictionary, with_key_last(step.statement, catalog.dictionary)):
+    for statement, made in single_steps(catalog.dictionary, with_key_last(step, catalog.dictionary)):
         _refuse_using_for_generated(statement, after.dictionary)
         check_expressions(after.dictionary, made)
         after = _with_sequences(after, _with_tables(transaction, after, statement, made, in_cluster), statement)

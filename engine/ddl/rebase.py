@@ -30,7 +30,7 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
     """
     with database.commit_lock:
         base, shared, links = database.dictionary, database.tables_by_id, database.links
-    made = base.with_all(step.statement for step in catalog.steps)
+    made = base.with_all(catalog.steps)
     changed = changed_tables(base, made)
     tables = _own_tables(catalog, made, shared)
     if any(old is None and new is not None and new.id not in tables for old, new in changed) or any(

@@ -43,7 +43,7 @@ def resolve(database: EngineState, transaction: Transaction, catalog: PrivateCat
     delta = delta_between(
         base,
         made,
-        roles=sorted({step.statement.role for step in catalog.steps}),
+        roles=sorted({step.role for step in catalog.steps}),
         relations=[relation.name for relation in relied_on if relation is not None],
     )
     sequences = {one: (at, catalog.restarted.get(one) == at) for one, at in catalog.moved_sequences.items()}

@@ -19,7 +19,6 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.catalogs import (
     NO_DEFINITIONS,
     PrivateCatalog,
-    Step,
     no_temporary_tables,
 )
 from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, temporary_name
@@ -184,7 +183,7 @@ def execute_temporary(
         own = own.changed(views=own.views.without(name for name in own.views if name not in kept.views))
         before = replace(before, base=own, dictionary=own)
     dictionary = with_borrowed(before.dictionary, below, statement)
-    after = execute_privately(transaction, replace(before, dictionary=dictionary), Step(statement, ""))
+    after = execute_privately(transaction, replace(before, dictionary=dictionary), statement)
     own = without_borrowed(after.dictionary)
     return replace(after, base=own, dictionary=own, steps=())
 

@@ -5,25 +5,21 @@ from dataclasses import replace
 from exdbsql.engine.ddl.private_catalog import execute_privately
 from exdbsql.engine.ddl.temporary import changes_used_type, execute_temporary, for_temporary, without_objects
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.catalogs import (
-    PrivateCatalog,
-    Step,
-)
+from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.overrides import overriding
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
 
 
-def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement, text: str) -> None:
+def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
     catalog, temporary, below = transaction.catalog, transaction.temporary, transaction.below
     if (own := for_temporary(statement, below)) is not None:
         transaction.temporary = execute_temporary(transaction, temporary, own, below)
         return
-    admit = database.before_ddl
-    overrides = None if admit is None else admit(text, statement, below)
+    if database.before_ddl is not None:
+        database.before_ddl()
     if catalog is None:
         with database.commit_lock:  # dictionary and tables that belong together
             _check_written_tables(transaction)
@@ -31,8 +27,7 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
             catalog = PrivateCatalog(base, base, database.tables_by_id, graph=database.links)
     by_table = dict(transaction.by_table)
     try:
-        with overriding(overrides):
-            made = execute_privately(transaction, catalog, Step(statement, text), in_cluster=database.in_cluster)
+        made = execute_privately(transaction, catalog, statement, in_cluster=database.in_cluster)
         if changes_used_type(statement, temporary):
             temporary = execute_temporary(transaction, temporary, replace(statement, role=SUPERUSER), below)
     except BaseException:

@@ -11,9 +11,7 @@ from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
-from exdbsql.schema.model.ddl_statements import (
-    DdlStatement,
-)
+from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 
@@ -22,14 +20,6 @@ V = TypeVar("V")
 
 _FIRST_ID: Final = -(2**62)
 NO_DEFINITIONS: Final = Dictionary(next_table_id=_FIRST_ID)
-
-
-@dataclass(frozen=True, slots=True)
-class Step:
-    """One statement, and its text for a cluster that has not reached feature level 2."""
-
-    statement: DdlStatement
-    text: str
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -57,7 +47,7 @@ class PrivateCatalog:
     shared: Mapping[int, TableStore] = field(default_factory=dict)
     own: Mapping[int, TableStore] = field(default_factory=dict)
     altered: Mapping[int, AlteredTable] = field(default_factory=dict)
-    steps: tuple[Step, ...] = ()
+    steps: tuple[DdlStatement, ...] = ()
     reshaped: Mapping[TableStore, bool] = field(default_factory=dict)
     graph: ForeignKeyGraph = NO_LINKS
     own_sequences: frozenset[int] = frozenset()

@@ -8,7 +8,7 @@ DISTRIBUTED tables. Certification cannot see those rows, so they must not change
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -35,22 +35,20 @@ class DefinitionChange:
     """The DDL of a commit that awaits its outcome.
 
     Attributes:
-        resolved: the result of the statements, or None if the log gets their texts.
+        resolved: the result of the statements, or None if an earlier release has proposed their `texts`.
         base: the starting dictionary.
         made: the resulting dictionary, to which the node-local writes refer.
         new_tables: the ids of created tables. The entry may give them others.
-        texts: the statements, in order, for a cluster that has not reached feature level 2.
-        sequences: with `texts`, the next value of each created or restarted sequence, by id.
         renumber: tells the session the final ids of its new sequences.
+        texts: the statements of an in-doubt commit that was proposed below feature level 2.
     """
 
     resolved: ResolvedDdl | None
     base: Dictionary
     made: Dictionary
     new_tables: Collection[int] = ()
-    texts: tuple[str, ...] = ()
-    sequences: Mapping[int, int] = field(default_factory=dict)
     renumber: Callable[[dict[int, int]], None] | None = None
+    texts: tuple[str, ...] = ()
 
 
 class PreparedCommit:

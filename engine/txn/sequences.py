@@ -370,8 +370,7 @@ class SequenceValues:
     def follow_options(self, before: Dictionary, after: Dictionary, *, in_cluster: bool = False) -> None:
         """Continue each altered sequence from its last value.
 
-        Below feature level 2, nodes may know different things about that value. Each adapts only its own blocks, and
-        the shared position stays (R2).
+        Below feature level 2, nodes may know different things about that value. The shared position then stays (R2).
         """
         with self._lock:
             for old, new in changed_sequences(before, after):
@@ -414,9 +413,7 @@ class SequenceValues:
         values = range(first - old.increment + new.increment, end, new.increment)
         if values and all(new.minimum <= value <= new.maximum for value in (values[0], values[-1])):
             moved = range(block.reserved[-1], block.reserved[-1] + new.increment, new.increment)
-            self._blocks[new.id] = _Block(
-                iter(values), BLOCK, moved if self.has_versions else block.reserved, values[-1]
-            )
+            self._blocks[new.id] = _Block(iter(values), BLOCK, moved, values[-1])
 
     @overridable
     def adapt_position(self, old: Sequence, new: Sequence) -> None:

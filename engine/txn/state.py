@@ -32,7 +32,6 @@ from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.base.overrides import Overrides
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
 from exdbsql.schema.model.ddl_statements import DdlStatement
@@ -80,8 +79,7 @@ class EngineState:
         on_doubtful_rows: called with definitions and node-local rows, before a snapshot may change or discard these.
         records_layouts: whether DDL maintains the dictionary's row layouts, which need feature level 3.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
-        before_ddl: called with the text, statement and dictionary of permanent DDL in a transaction. It may refuse it,
-            and returns the overrides that apply to it.
+        before_ddl: called before each DDL statement on permanent objects.
     """
 
     # Every commit reads these attributes, and slots are faster than the dictionary that holds the others.
@@ -124,7 +122,7 @@ class EngineState:
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
         self.records_layouts = True
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
-        self.before_ddl: Callable[..., Overrides | None] | None = None
+        self.before_ddl: Callable[[], None] | None = None
         self._closed = False
         self.origin = node_id
 
@@ -133,7 +131,7 @@ class EngineState:
         """Implement `Transaction.commit`."""
 
     @abstractmethod
-    def execute_ddl_in(self, transaction: Transaction, statement: DdlStatement, text: str) -> None:
+    def execute_ddl_in(self, transaction: Transaction, statement: DdlStatement) -> None:
         """Implement `Transaction.execute_ddl`."""
 
     @abstractmethod

@@ -620,12 +620,8 @@ class Transaction(Reads):
 
     # Definitions
 
-    def execute_ddl(self, statement: DdlStatement, text: str) -> None:
+    def execute_ddl(self, statement: DdlStatement) -> None:
         """Run a DDL statement: seen by this transaction from now on, by others after its commit.
-
-        Args:
-            statement: what to do.
-            text: the statement's text, for a cluster that has not reached feature level 2.
 
         Raises:
             ProgrammingError: the statement does not fit the dictionary.
@@ -641,7 +637,7 @@ class Transaction(Reads):
             )
         self.is_plain = False
         before = self.dictionary
-        self._database.execute_ddl_in(self, statement, text)
+        self._database.execute_ddl_in(self, statement)
         check_definitions_kept(self, before)
 
     def own_builds(self) -> Builds:

@@ -56,6 +56,7 @@ from exdbsql.engine.ddl.index_problems import reindex
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.passwords import redact
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
 from exdbsql.schema.model.access_actions import ConfigureRole
@@ -166,13 +167,13 @@ def _listen_or_notify(session: CommandSession, statement: Listen | Notify) -> An
 
 
 def _change_access(session: CommandSession, database: CommandDatabase, statement: AccessText) -> Answer:
-    change, text = parse_access(session, database, statement)
+    change = parse_access(session, statement)
     session.block.check_writable(change.tag)
     action = change.action
     if isinstance(action, ConfigureRole) and action.setting is not None:
-        check_stored_setting(session, database, action.setting, action.value)
+        check_stored_setting(session, action.setting, action.value)
     if has_effect(session, database, change):
-        execute_ddl(session, database, DdlText(text, change))
+        execute_ddl(session, database, DdlText(redact(statement.text), change))
     return _done(change.tag)
 
 

@@ -11,7 +11,7 @@ from time import monotonic
 from typing import Final, Self
 
 from exdbsql.backup.source import BackupSource
-from exdbsql.cluster.features import LEVEL_2_DDL, LEVEL_3_DDL
+from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.planning.cache_budget import CacheBudget
 from exdbsql.commands.planning.statement_cache import DdlText, StatementCache
@@ -20,10 +20,8 @@ from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.database.reclaimer import Reclaimer
 from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
-from exdbsql.engine.compat.rules import LEVEL_1_RULES, level_2_feature
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
-from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
@@ -31,10 +29,8 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.locks import new_reentrant_lock
-from exdbsql.schema.base.overrides import Overrides, active_overrides
 from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
-from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.session.databases import end_sessions
@@ -90,7 +86,7 @@ class Database:
         engine.on_discarded = Reclaimer(engine, self._release_stale_plans).note
         if replication is not None:
             replication.forget_plans = self.statements.forget_plans
-        engine.before_ddl = self._admit_ddl
+        engine.before_ddl = self._prefer_newest_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
         close_in_children(self)
@@ -262,23 +258,9 @@ class Database:
         is_member = replication is None or replication.is_ready or replication.is_detached
         return is_member and not self.engine.commit_lock.locked()
 
-    def _admit_ddl(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> Overrides | None:
-        """Activate the highest possible level for a new statement. Return the overrides with which it runs.
-
-        Raises:
-            NotSupportedError: a member has level 1, which lacks a feature of the statement.
-        """
-        replication = self.replication
-        if replication is None:
-            return active_overrides()
-        replication.prefer_level(LEVEL_3_DDL)
-        replication.prefer_level(LEVEL_2_DDL)
-        if replication.node.feature_level < LEVEL_2_DDL:
-            feature = with_room(partial(level_2_feature, text, dictionary))
-            if feature is None:
-                return LEVEL_1_RULES
-            self.require_level(LEVEL_2_DDL, feature)
-        return None
+    def _prefer_newest_ddl(self) -> None:
+        if self.replication is not None:
+            self.replication.prefer_level(LEVEL_3_DDL)
 
     def execute_ddl(self, ddl: DdlText) -> None:
         """Execute DDL in a separate transaction, on all nodes of a cluster.

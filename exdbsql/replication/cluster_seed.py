@@ -8,9 +8,7 @@ the log, so every later proposal fails certification.
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.cluster.features import LEVEL_2_DDL
 from exdbsql.cluster.host.node import COMMAND_LIMIT
-from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
@@ -45,35 +43,29 @@ class ClusterSeed:
                 )
         self.data = seed
         self._digest = dictionary.digest()
-        self._commands: dict[int, bytes] = {}
+        self._command: bytes | None = None
 
-    def pending_command(self, engine: Engine, level: int = LEVEL_2_DDL) -> bytes | None:
+    def pending_command(self, engine: Engine) -> bytes | None:
         """The command that inserts the data, or None if `engine` is not at the start of a log with these definitions.
-
-        `level` is the cluster's active feature level.
 
         Raises:
             OperationalError: the rows exceed the memory limit (53200) or the size of a transaction (54000).
         """
         if engine.applied_position:
-            self._commands.clear()
-        elif level not in self._commands and engine.dictionary.digest() == self._digest:
-            self._commands = {level: self._make_command(engine, level)}
-        return self._commands.get(level)
+            self._command = None
+        elif self._command is None and engine.dictionary.digest() == self._digest:
+            self._command = self._make_command(engine)
+        return self._command
 
-    def _make_command(self, engine: Engine, level: int) -> bytes:
+    def _make_command(self, engine: Engine) -> bytes:
         dictionary, access, sequences = engine.dictionary, self.data.access, self.data.sequences_by_id(engine)
         rows = write_set_of(self.data.changes(engine, {TableKind.REPLICATED}), 0)
-        if level >= LEVEL_2_DDL:
-            made = dictionary if access == INITIAL_ACCESS else dictionary.changed(access=access)
-            made = replace(made, next_table_id=made.next_table_id + 1)  # refuses a late proposal of level 1
-            positions = {one: (upcoming, False) for one, upcoming in sequences.items()}
-            resolved = ResolvedDdl(delta_between(dictionary, made), sequences=positions, is_seed=True)
-            command = transaction_command(
-                _TOKEN, PreparedCommit(rows, definitions=DefinitionChange(resolved, dictionary, made))
-            )
-        else:
-            command = text_ddl.seed_command(_TOKEN, dictionary, access, sequences, rows)
+        made = dictionary if access == INITIAL_ACCESS else dictionary.changed(access=access)
+        made = replace(made, next_table_id=made.next_table_id + 1)  # aborts a seed that was proposed as text
+        positions = {one: (upcoming, False) for one, upcoming in sequences.items()}
+        resolved = ResolvedDdl(delta_between(dictionary, made), sequences=positions, is_seed=True)
+        prepared = PreparedCommit(rows, definitions=DefinitionChange(resolved, dictionary, made))
+        command = transaction_command(_TOKEN, prepared)
         if len(command) > COMMAND_LIMIT:
             raise OperationalError(
                 f"the seed rows take {len(command)} bytes, but a transaction in a cluster is limited to {COMMAND_LIMIT}",

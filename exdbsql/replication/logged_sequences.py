@@ -44,7 +44,7 @@ class LoggedSequences:
 
     def set(self, sequence_id: int, upcoming: int, increment: int | None) -> None:
         """Have a sequence go on from `upcoming` on every node; raises the cluster's errors."""
-        self._propose([SET, sequence_id, upcoming, *[increment] * self._values.has_versions])
+        self._propose([SET, sequence_id, upcoming, increment])
 
     def _propose(self, command: list[Any]) -> object:
         outcome = self._ask(codec.pack(command))

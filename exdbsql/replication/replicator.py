@@ -18,11 +18,10 @@ import logging
 import pathlib
 import secrets
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LEVEL_2_DDL, LOCK_EPOCHS
+from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LOCK_EPOCHS
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import NOT_APPENDED, Origin
@@ -30,13 +29,11 @@ from exdbsql.cluster.state_machine import transaction_id as proposal_id
 from exdbsql.cluster.threads.fibers import Fibers, holding, within_statement
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
-from exdbsql.engine.compat.index_rules import depends_on_level
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows
@@ -357,17 +354,11 @@ class Replication:
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
         try:
             self.require_quorum()
-            if self._engine.certification.rules is not None and depends_on_level(transaction):
-                self.prefer_level(LEVEL_2_DDL)
             if locks is not None and locks.epoch is not None and self.node.feature_level < LOCK_EPOCHS:
                 self.prefer_level(LOCK_EPOCHS)
             if not self._engine.sends_keys:
                 self._prefer_index_keys(transaction)
-            if transaction.waivers and waivers_of(transaction, REPLICATED):
-                self.node.require_level(LEVEL_2_DDL, "a write without the checks of a foreign key")
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
-            if prepared.definitions is not None and self.node.feature_level < LEVEL_2_DDL:
-                prepared.definitions = replace(prepared.definitions, resolved=None)
             if ahead is not None and prepared.definitions is None and ahead.arrived():
                 command = codec.pack(ahead.command(token, prepared.write_set))
             else:
@@ -396,8 +387,8 @@ class Replication:
         self._settle(token, committed=True)
 
     def rehearse(self, transaction: Transaction) -> None:
-        """See `rehearse_commit`. Below feature level 2, each node builds when it applies the entry."""
-        if self._detachment is None and self.node.feature_level >= LEVEL_2_DDL:
+        """See `rehearse_commit`."""
+        if self._detachment is None:
             self._prefer_index_keys(transaction)
             rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
 

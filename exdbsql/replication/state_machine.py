@@ -7,7 +7,7 @@ publishes its node-local rows in the same step.
 A command is the byte "T" followed by a token and a write set, or one of these msgpack lists:
 
 - ``["resolved", token, resolved DDL, write set]``: a transaction with DDL (:mod:`exdbsql.engine.ddl.ddl_commits`). Below
-  feature level 2, DDL is logged as text instead (:mod:`exdbsql.engine.compat.text_ddl`).
+  feature level 2, earlier releases logged its text (:mod:`exdbsql.engine.compat.text_ddl`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
 - ``["take" | "set" | "return", id, ...]``: sequence operations (:mod:`exdbsql.replication.logged_sequences`).
 - ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.backup_marks`).
@@ -268,14 +268,13 @@ def transaction_command(token: bytes, prepared: PreparedCommit, builds: Builds |
     definitions = prepared.definitions
     if definitions is None:
         return _TRANSACTION + token + prepared.to_bytes()
-    if definitions.resolved is None:
-        return text_ddl.text_command(token, prepared)
+    assert definitions.resolved is not None
     resolved = without_parts(definitions.resolved, {} if builds is None else builds.ahead)
     return codec.pack([_RESOLVED, token, resolved.to_bytes(), prepared.to_bytes()])
 
 
 def with_notifications(sent: Sent, command: bytes) -> bytes:
-    """Add notifications to the command of a transaction. This needs the feature level NOTIFICATIONS."""
+    """Add notifications to the command of a transaction."""
     return codec.pack([_NOTIFY, sent.database, sent.pid, sent.messages, command])
 
 

@@ -37,7 +37,7 @@ def check_database_statement(
         if statement.setting in ("role", "session_authorization"):
             raise NotSupportedError(f"{statement.setting} as a setting of a database is not supported")
         if statement.setting is not None:
-            check_stored_setting(session, owner, statement.setting, statement.value)
+            check_stored_setting(session, statement.setting, statement.value)
         if statement.new_name is None:
             return
     elif not session.block.autocommitting:

@@ -1,7 +1,7 @@
 """Parses statements on roles, owners and privileges.
 
-In a log, these statements and all DDL of roles other than the built-in superuser begin with ``AS ROLE name``. Every
-node can thus check the privileges and record the owner. Sessions do not accept that prefix from a client.
+DDL that was logged as text can begin with ``AS ROLE name``, and ``RESTORE PRIVILEGES`` replaces all roles.
+Sessions accept neither from a client.
 """
 
 import json
@@ -12,7 +12,6 @@ from itertools import count, pairwise, takewhile
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.passwords import make_verifier, parse_verifier
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.names import read_column_names, read_if_exists, read_relation_name
@@ -21,7 +20,7 @@ from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import access_actions as actions
-from exdbsql.schema.model.access import ATTRIBUTES, SUPERUSER, Access, access_from_wire, access_to_wire
+from exdbsql.schema.model.access import ATTRIBUTES, access_from_wire
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ
@@ -40,17 +39,6 @@ _PRIVILEGES: Final = (
     *("select", "insert", "update", "delete", "truncate", "references", "trigger", "maintain", "usage", "create"),
     *("connect", "temporary", "temp", "execute", "set"),
 )
-
-
-def as_role(role: str, text: str) -> str:
-    """The logged form of a statement that `role` executes."""
-    return f"AS ROLE {quote_name(role)} {text}"
-
-
-def restore_sql(access: Access) -> str:
-    """The logged statement that replaces all roles and privileges."""
-    data = json.dumps(access_to_wire(access)).replace("'", "''")
-    return as_role(SUPERUSER, f"RESTORE PRIVILEGES '{data}'")
 
 
 def is_access_statement(reader: TokenReader) -> bool:
@@ -79,30 +67,15 @@ def is_access_statement(reader: TokenReader) -> bool:
 
 
 class AccessParser:
-    """Parses one statement and derives its logged form.
-
-    Attributes:
-        may_store_both_forms: tells whether a verifier can have the keys of both forms of a password.
-    """
+    """Parses one statement."""
 
     def __init__(self, reader: TokenReader, current_user: str, session_user: str, database: str = "") -> None:
-        self.may_store_both_forms: Callable[[], bool] = lambda: True
         self._database = database
         self._schemas: tuple[str, ...] = ()
         self._routines: list[RoutineName] = []
         self._reader = reader
         self._user = current_user
         self._session_user = session_user
-        self._replacements: dict[Token, str] = {}
-
-    def logged_text(self, tokens: list[Token]) -> str:
-        """The parsed statement without comments, plain passwords and values that depend on the session."""
-        new = dict(self._replacements)
-        for (start, end), name in self._reader.replacements.items():
-            new |= {token: name if token.start == start else "" for token in tokens if start <= token.start < end}
-        words = [f"IN DATABASE {quote_name(self._database)}"] if self._database else []
-        words += [new.get(token, self._reader.slice(token.start, token.end)) for token in tokens]
-        return as_role(self._user, " ".join(words))
 
     def statement(self) -> AccessChange:
         """Consume a statement for which `is_access_statement` is true."""
@@ -169,9 +142,7 @@ class AccessParser:
         token = self._reader.accept_one_of("current_user", "current_role", "session_user")
         if token is None:
             return self._reader.name("a role name")
-        name = self._session_user if token.value == "session_user" else self._user
-        self._replacements[token] = quote_name(name)
-        return name
+        return self._session_user if token.value == "session_user" else self._user
 
     def _roles(self) -> tuple[str, ...]:
         return self._list(self._role)
@@ -239,19 +210,14 @@ class AccessParser:
             return None
         if re.fullmatch("md5[0-9a-f]{32}", token.value):
             raise self._reader.not_supported("an MD5 password hash", at=token, hint="Give the password itself.")
-        verifier = token.value if parse_verifier(token.value) else make_verifier(token.value)
-        if (parsed := parse_verifier(verifier)) and len(parsed.keys) > 1 and not self.may_store_both_forms():
-            verifier = str(parsed._replace(keys=parsed.keys[:1]))
-        self._replacements[token] = f"'{verifier}'"
-        return verifier
+        return token.value if parse_verifier(token.value) else make_verifier(token.value)
 
     def _expiry(self, token: Token) -> datetime | None:
         if token.value.lower() == "infinity":
             return None
-        moment = (
-            datetime.min.replace(tzinfo=UTC) if token.value == "-infinity" else in_utc(TIMESTAMPTZ.parse, token.value)
-        )
-        self._replacements[token] = f"'{moment.isoformat()}'"
+        if token.value == "-infinity":
+            return datetime.min.replace(tzinfo=UTC)
+        moment: datetime = in_utc(TIMESTAMPTZ.parse, token.value)
         return moment
 
     def _grant_roles(self, *, revoke: bool) -> actions.GrantRoles:

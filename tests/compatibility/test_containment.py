@@ -27,18 +27,15 @@ def files_with(pattern, *folders):
 
 def test_the_front_end_the_library_and_consensus_know_one_version():
     pattern = r"(?i)feature[ _]level|\blevel[ _][012]\b|(first|second|earlier|previous) releases?\b(?! an)"
-    formats = {"cluster/core/entries.py", "cluster/core/messages.py"}  # They say who can read each kind.
-    assert files_with(pattern, "schema/", "engine/query/", "engine/mvcc/", "cluster/core/") <= formats
+    assert not files_with(pattern, "schema/", "engine/query/", "engine/mvcc/", "cluster/core/")
 
 
 def test_few_modules_ask_for_overrides_or_set_them():
     assert files_with(r"\b(active_overrides|overriding|fallbacks)\(") == {
         "engine/ddl/altered_rows.py",
-        "engine/ddl/transactional.py",
         "engine/query/binder/scalars/casts.py",
         "engine/query/binder/definitions.py",
         "engine/txn/rebuilds.py",
-        "exdbsql/database/database.py",
         "exdbsql/database/startup_schema.py",
         "schema/base/overrides.py",
         "schema/model/dictionary.py",

@@ -1,4 +1,4 @@
-"""The names of new types and functions stay free for stored data, and the new ones need feature level 2."""
+"""The names of new types and functions stay free for stored data, and old logs do not know the new ones."""
 
 import json
 
@@ -6,10 +6,10 @@ import pytest
 import released
 
 import exdbsql
-from exdbsql.engine.compat.rules import level_2_feature
+from exdbsql.engine.database import Database
 from exdbsql.schema.base.manifests import manifests
-from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from logged_ddl import replay_text
 
 SCHEMA = """
 CREATE TYPE vector AS ENUM ('up', 'down'); CREATE TYPE daterange AS ENUM ('week'); CREATE DOMAIN citext AS text;
@@ -82,14 +82,13 @@ def test_stored_objects_keep_names_that_are_now_types(tmp_path):
             assert connection.execute("SELECT v::text, e::text FROM more").fetchall() == [("up", "[1]")]
 
 
-def test_such_names_need_no_level():
-    dictionary = Dictionary()
+def test_such_names_replay():
+    database = Database(Dictionary())
     for text in SCHEMA.split(";")[:-2]:
-        assert level_2_feature(text, dictionary) is None, text
-        dictionary = dictionary.with_all(parse_ddl(text, dictionary.all_types))
+        assert replay_text(database, text) is None, text
 
 
 @pytest.mark.slow
-def test_what_the_release_rejects_needs_the_level():
+def test_what_the_release_rejects_stays_rejected():
     assert json.loads(released.run(REFUSED, *NEW, commit=released.LEVEL_1_COMMIT)) == []
-    assert [text for text in NEW if not level_2_feature(text, Dictionary())] == []
+    assert [text for text in NEW if not replay_text(Database(Dictionary()), text)] == []

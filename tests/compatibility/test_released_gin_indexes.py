@@ -54,25 +54,3 @@ def test_a_start_up_schema_keeps_its_digest():
     scripts = [SCHEMA, SCHEMA + ROWS]
     digests = released.run(code, *scripts, commit=released.LEVEL_1_COMMIT).split()
     assert [exdbsql.load_dictionary(text).digest() for text in scripts] == digests
-
-
-@pytest.mark.soak
-def test_a_mixed_cluster_agrees_on_the_definitions(tmp_path):
-    with released.running(tmp_path, SCHEMA, upgraded={2}, commit=released.LEVEL_1_COMMIT) as cluster:
-        old, new = cluster.connect_consistent(0), cluster.connect_consistent(2)
-        new.execute("CREATE INDEX by_k ON t USING gin ((doc -> 'k'))")
-        new.execute("CREATE INDEX filled ON t (id, tags) WITH (fillfactor = 80)")
-        new.execute("ALTER INDEX filled SET (fillfactor = 70)")
-        new.execute("BEGIN")
-        new.execute("ALTER INDEX filled SET (fillfactor = 60)")
-        new.execute("COMMIT")
-        for text in (
-            "CREATE EXTENSION hstore",
-            "ALTER TABLE t ADD v tsvector",
-            "ALTER TABLE t ADD EXCLUDE (id WITH =)",
-        ):
-            with pytest.raises(exdbsql.NotSupportedError, match="level 2"):
-                new.execute(text)
-        old.execute(ROWS)
-        check(new, SERVED | {"doc -> 'k' @> '1'": "Bitmap Index Scan on by_k"})
-        assert new.execute("SHOW CREATE TABLE t").fetchall() == old.execute("SHOW CREATE TABLE t").fetchall()

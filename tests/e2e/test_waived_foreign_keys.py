@@ -1,7 +1,6 @@
 """Rows that were written without the checks of a foreign key."""
 
 import pytest
-import released
 
 import exdbsql
 from exdbsql.daemon.local_cluster import LocalCluster
@@ -51,20 +50,6 @@ def test_orphans_reach_every_node_and_a_backup(tmp_path, is_disk):
     exdbsql.restore(tmp_path / "backup", tmp_path / "copy")
     with exdbsql.connect(tmp_path / "copy") as con:
         assert con.execute("SELECT count(*), max(id) FROM child").fetchall() == [(2999, -1)]
-
-
-@pytest.mark.slow
-def test_waivers_wait_for_the_last_upgrade(tmp_path):
-    with (
-        released.running(tmp_path, SCHEMA.format(""), upgraded={1, 2}, commit=released.LEVEL_1_COMMIT) as cluster,
-        cluster.connect(2) as con,
-    ):
-        assert sqlstate(con, "ALTER TABLE child DISABLE TRIGGER ALL") == "0A000"
-        assert sqlstate(con, "ALTER ROLE exdb SET session_replication_role = replica") == "0A000"
-        con.execute("SET session_replication_role = replica")
-        assert sqlstate(con, "INSERT INTO child VALUES (1, 1)") == "0A000"
-        cluster.upgrade(0)
-        con.execute("INSERT INTO child VALUES (1, 1)")
 
 
 def test_a_concurrent_deletion_fails_only_a_checked_reference(tmp_path):

@@ -109,7 +109,7 @@ class ModelLog:
 class ModelNode:
     """What `Replication` needs of a cluster node, over a ModelLog."""
 
-    feature_level = 1
+    feature_level = 2
 
     def __init__(self, log: ModelLog, node_id: int, replication: Replication) -> None:
         self.log = log
@@ -120,6 +120,7 @@ class ModelNode:
         self.status: dict[str, str] = {}
         self.unheard: Callable[[object], object] | None = None
         log.nodes.append(self)
+        replication.log.use_level(self.feature_level)
 
     @property
     def place(self) -> tuple[int, int]:

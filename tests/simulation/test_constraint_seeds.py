@@ -48,7 +48,7 @@ class Orphans(EngineMachine):
         self._write(transaction, rng)
         unchanged = ("COMMENT ON TABLE child IS 'x'", "COMMENT ON TABLE child IS NULL")
         for text in unchanged if self._keys() else self.ddl[:1]:
-            transaction.execute_ddl(parse_ddl(text)[0], text)
+            transaction.execute_ddl(parse_ddl(text)[0])
 
     def _keys(self):
         return self.engine.dictionary.table("child").foreign_keys

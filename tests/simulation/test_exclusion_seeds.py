@@ -67,7 +67,7 @@ class Migrations(Bookings):
             text = "ALTER TABLE booking DROP CONSTRAINT once"
         else:
             text = f"ALTER TABLE booking ADD {ONCE} DEFERRABLE"
-        transaction.execute_ddl(parse_ddl(text)[0], text)
+        transaction.execute_ddl(parse_ddl(text)[0])
 
 
 class BookingSession(Session):

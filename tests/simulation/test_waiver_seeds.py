@@ -55,7 +55,7 @@ class Waivers(EngineMachine):
         for word, work in (("DISABLE", self._unchecked), ("ENABLE", self._checked)):
             for table in ("parent", "child"):
                 text = f"ALTER TABLE {table} {word} TRIGGER ALL"
-                transaction.execute_ddl(parse_ddl(text)[0], text)
+                transaction.execute_ddl(parse_ddl(text)[0])
             work(transaction, rng)
 
     def _orphans(self):

@@ -4,7 +4,6 @@ It is PostgreSQL's only way to make VALIDATE CONSTRAINT find the orphans that di
 DDL on the tables of the selected constraints.
 """
 
-from exdbsql.cluster.features import LEVEL_2_DDL
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import InvalidateConstraints
 from exdbsql.engine.query.catalog.oids import constraint_oid
@@ -19,7 +18,6 @@ def invalidate_constraints(session: CommandSession, database: CommandDatabase, s
     """Mark the selected foreign keys and checks NOT VALID, and return their number."""
     session.block.check_writable("UPDATE")
     session.require_superuser("update pg_constraint")
-    database.require_level(LEVEL_2_DDL, "UPDATE of pg_constraint")
     selected = {oid for (oid,) in session.run(statement.query)[1] or ()}
     steps: dict[int, AlterTable] = {}
     for table in session.dictionary.tables.values():
@@ -33,7 +31,7 @@ def invalidate_constraints(session: CommandSession, database: CommandDatabase, s
         mark = transaction.savepoint()
         try:
             for step in steps.values():
-                transaction.execute_ddl(step, "")
+                transaction.execute_ddl(step)
         except BaseException:
             transaction.rollback_to(mark)
             raise

@@ -4,10 +4,11 @@ As in PostgreSQL, the table has no constraints. The query runs only on this node
 statement and the rows.
 """
 
+from dataclasses import replace
 from typing import Any
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement
+from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.control import CreateTableAs
 from exdbsql.common.result import ColumnInfo
 from exdbsql.engine.query.functions.conversions import unpadded_rows
@@ -55,8 +56,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"
     text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){ending}"
     (made,) = parse_ddl(text, transaction.dictionary.all_types)
-    ddl = DdlText(text, made).executed_by(session.settings.current_user)
-    transaction.execute_ddl(ddl.statement, ddl.text)
+    transaction.execute_ddl(replace(made, role=session.settings.current_user))
     if rows:
         places = [at for at, column in enumerate(columns) if _is_stored_as_text(column)]
         transaction.insert_many(transaction.table(statement.name), unpadded_rows(rows, places))

@@ -1,9 +1,9 @@
 """CREATE TABLE with LIKE: runs the plain DDL of :mod:`exdbsql.schema.ddl.like` as one statement."""
 
+from dataclasses import replace
 from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
-from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
@@ -52,9 +52,8 @@ def _create(
     try:
         for text in plain_statements(statement, sources, transaction.dictionary, lambda: transaction.dictionary):
             text = with_iso_dates(text, transaction.dictionary)
-            ddl = DdlText(text, parse_ddl(text, transaction.dictionary.all_types)[0])
-            ddl = ddl.executed_by(session.settings.current_user)
-            transaction.execute_ddl(ddl.statement, ddl.text)
+            (made,) = parse_ddl(text, transaction.dictionary.all_types)
+            transaction.execute_ddl(replace(made, role=session.settings.current_user))
     except BaseException:
         transaction.rollback_to(mark)
         raise

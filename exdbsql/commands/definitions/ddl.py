@@ -20,7 +20,6 @@ from exdbsql.engine.ddl.table_locks import (
 from exdbsql.engine.ddl.temporary import for_temporary, split_drop
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -35,7 +34,6 @@ from exdbsql.schema.model.ddl_statements import (
     DropDatabase,
     NamespaceStatement,
     SetSchema,
-    command_tag,
 )
 
 
@@ -61,31 +59,30 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
     if parts := split_drop(ddl.statement):
         _drop_both_sorts(session, database, *parts)
         return
-    ddl, text = with_session_settings(session, ddl), ddl.text
+    ddl = with_session_settings(session, ddl)
+    statement, text = replace(ddl.statement, role=session.settings.current_user), ddl.text
     session.check_roles()
-    if not isinstance(ddl.statement, AccessChange):  # which has its role already
-        ddl = ddl.executed_by(session.settings.current_user)
-    if for_temporary(ddl.statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
+    if for_temporary(statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
         if ddl.tag.startswith("CREATE"):
             session.require_create(temporary=True)
-        check_code(session, ddl.statement, text)
-        session.perform(partial(_execute_in_block, ddl), replicated=False)
+        check_code(session, statement, text)
+        session.perform(partial(_execute_in_block, statement), replicated=False)
         return
-    if not isinstance(ddl.statement, AccessChange):
-        if isinstance(ddl.statement, (CreateDatabase, AlterDatabase, DropDatabase)):
-            session.check_database_statement(ddl.statement)
-        elif not isinstance(ddl.statement, NamespaceStatement):
-            authorize_ddl(session.dictionary, ddl.statement)  # before any row is read, locked or logged
+    if not isinstance(statement, AccessChange):
+        if isinstance(statement, (CreateDatabase, AlterDatabase, DropDatabase)):
+            session.check_database_statement(statement)
+        elif not isinstance(statement, NamespaceStatement):
+            authorize_ddl(session.dictionary, statement)  # before any row is read, locked or logged
     database.require_quorum()
     is_alone = session.block.autocommitting
     if is_alone and session.settings.get("read_consistency") == "local":
         database.catch_up()  # the statement must see the definitions that other nodes have committed
     if session.coordination.waits:
-        session.lock_tables(*_locks_of(session, ddl.statement))
-        if is_concurrent(ddl.statement):
-            _await_writers(session, ddl.statement)
-    check_code(session, ddl.statement, text)
-    work = partial(_execute_alone, database, ddl) if is_alone else partial(_execute_in_block, ddl)
+        session.lock_tables(*_locks_of(session, statement))
+        if is_concurrent(statement):
+            _await_writers(session, statement)
+    check_code(session, statement, text)
+    work = partial(_execute_alone, database, statement) if is_alone else partial(_execute_in_block, statement)
     session.perform(partial(_cancellably, session, work))
 
 
@@ -98,15 +95,15 @@ def _cancellably(session: CommandSession, work: Callable[[Transaction], None], t
         raise
 
 
-def _execute_in_block(ddl: DdlText, transaction: Transaction) -> None:
-    transaction.execute_ddl(ddl.statement, ddl.text)
+def _execute_in_block(statement: DdlStatement, transaction: Transaction) -> None:
+    transaction.execute_ddl(statement)
 
 
-def _execute_alone(database: CommandDatabase, ddl: DdlText, transaction: Transaction) -> None:
+def _execute_alone(database: CommandDatabase, statement: DdlStatement, transaction: Transaction) -> None:
     """Nothing depends on the snapshot yet, so the statement takes a new one if its table has just been altered."""
     while True:
         try:
-            transaction.execute_ddl(ddl.statement, ddl.text)
+            transaction.execute_ddl(statement)
             database.rehearse(transaction)  # here it counts towards the statement's timeout
             return
         except ConflictError:
@@ -119,18 +116,16 @@ def _execute_alone(database: CommandDatabase, ddl: DdlText, transaction: Transac
 def _drop_both_sorts(session: CommandSession, database: CommandDatabase, temporary: Drop, permanent: Drop) -> None:
     """Drop temporary and permanent relations as one statement."""
     session.check_roles()
-    if_exists, cascade = " IF EXISTS" * permanent.if_exists, " CASCADE" * permanent.cascade
-    text = f"{command_tag(permanent)}{if_exists} {quote_names(permanent.names)}{cascade}"
-    ddl = DdlText(text, permanent).executed_by(session.settings.current_user)
-    authorize_ddl(session.dictionary, ddl.statement)
+    statement = replace(permanent, role=session.settings.current_user)
+    authorize_ddl(session.dictionary, statement)
     database.require_quorum()
-    session.lock_tables(*_locks_of(session, ddl.statement))
+    session.lock_tables(*_locks_of(session, statement))
 
     def drop(transaction: Transaction) -> None:
         before = transaction.temporary
         try:
-            transaction.execute_ddl(replace(temporary, role=ddl.statement.role), "")
-            transaction.execute_ddl(ddl.statement, ddl.text)
+            transaction.execute_ddl(replace(temporary, role=statement.role))
+            transaction.execute_ddl(statement)
         except BaseException:
             transaction.temporary = before
             raise

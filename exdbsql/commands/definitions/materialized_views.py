@@ -1,10 +1,11 @@
 """Executes CREATE and REFRESH MATERIALIZED VIEW. The query runs on this node, and the other nodes receive its rows."""
 
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement
+from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
@@ -80,8 +81,8 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
 
 
 def _execute(session: CommandSession, transaction: Transaction, text: str) -> None:
-    ddl = DdlText(text, parse_ddl(text, transaction.dictionary.all_types)[0]).executed_by(session.settings.current_user)
-    transaction.execute_ddl(ddl.statement, ddl.text)
+    (statement,) = parse_ddl(text, transaction.dictionary.all_types)
+    transaction.execute_ddl(replace(statement, role=session.settings.current_user))
 
 
 def _refresh(session: CommandSession, transaction: Transaction, name: str, with_data: bool) -> int:

@@ -6,11 +6,10 @@ The client's text may contain a password. It is not cached, logged or attached t
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from functools import partial
 from itertools import islice
 from typing import Final
 
-from exdbsql.cluster.features import LEVEL_2_DDL, LEVEL_3_DDL
+from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.engine.ddl.temporary import for_temporary
 from exdbsql.schema.base.notices import Notice
@@ -66,8 +65,8 @@ def hiding_passwords() -> Iterator[None]:
         raise
 
 
-def parse_access(session: CommandSession, database: CommandDatabase, statement: AccessText) -> tuple[AccessChange, str]:
-    """The parsed statement and its logged text."""
+def parse_access(session: CommandSession, statement: AccessText) -> AccessChange:
+    """Parse a statement with the names and roles of a session."""
     text = statement.text
     with hiding_passwords():
         tokens = tokenize(text)
@@ -77,20 +76,9 @@ def parse_access(session: CommandSession, database: CommandDatabase, statement: 
         parser = AccessParser(
             reader, session.settings.current_user, session.settings.session_user, session.names.path.database
         )
-        parser.may_store_both_forms = partial(_may_store_both_forms, session, database)
         change = parser.statement()
         reader.expect_end()
-    return change, parser.logged_text(tokens)
-
-
-def _may_store_both_forms(session: CommandSession, database: CommandDatabase) -> bool:
-    """A node of level 1 would take a verifier with two pairs of keys for a password."""
-    try:
-        database.require_level(LEVEL_2_DDL, "this password")
-    except NotSupportedError:
-        session.notice("WARNING: PostgreSQL clients cannot use this password; set it again when all nodes are upgraded")
-        return False
-    return True
+    return change
 
 
 def has_effect(session: CommandSession, database: CommandDatabase, change: AccessChange) -> bool:

@@ -7,14 +7,13 @@ listed too, or included by CASCADE.
 from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
-from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.commands.syntax.control import Truncate
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
 from exdbsql.engine.txn.constraints import changed_source_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import check_not_in_use
-from exdbsql.schema.base.identifiers import did_you_mean, quote_name
+from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterSequence
@@ -102,7 +101,4 @@ def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, c
 def _restart(transaction: Transaction, names: set[str], user: str) -> None:
     dictionary = transaction.dictionary
     for sequence in sorted((one for name in names for one in dictionary.sequences_of(name)), key=lambda one: one.name):
-        statement = AlterSequence(sequence.name, SequenceOptions(restart=True))
-        ddl = DdlText(f"ALTER SEQUENCE {quote_name(sequence.name)} RESTART", statement)
-        ddl = ddl.executed_by(user)
-        transaction.execute_ddl(ddl.statement, ddl.text)
+        transaction.execute_ddl(AlterSequence(sequence.name, SequenceOptions(restart=True), role=user))

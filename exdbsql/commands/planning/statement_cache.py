@@ -7,7 +7,7 @@ A `CacheBudget` bounds the bytes of both caches.
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import partial
 from sys import getsizeof
 from typing import Any, Final
@@ -46,11 +46,9 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import NO_USAGE
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords
-from exdbsql.schema.ddl.access import as_role
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
 from exdbsql.schema.model.dictionary import Dictionary, TableKind
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
@@ -323,7 +321,7 @@ def _column_info(column: Any) -> ColumnInfo:
 
 @dataclass(frozen=True, slots=True)
 class DdlText:
-    """A statement that changes the dictionary, and the text that replicates it."""
+    """A statement that changes the dictionary, and its text with resolved names."""
 
     text: str
     statement: DdlStatement
@@ -332,10 +330,6 @@ class DdlText:
     def tag(self) -> str:
         """PostgreSQL's command tag."""
         return command_tag(self.statement)
-
-    def executed_by(self, role: str) -> "DdlText":
-        """The statement with the role that executes it."""
-        return self if role == SUPERUSER else DdlText(as_role(role, self.text), replace(self.statement, role=role))
 
 
 class StatementCache:

@@ -14,7 +14,6 @@ from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.ddl.resolution import catch_up
 from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent
-from exdbsql.engine.txn.catalogs import Step
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
@@ -23,6 +22,7 @@ from exdbsql.replication.replicator import goes_through_log
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import REPEATABLE_READ
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
+from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination
@@ -201,12 +201,12 @@ class Committer:
             finally:
                 transaction.end()
 
-    def _commit_ddl(self, transaction: Transaction, steps: Sequence[Step] = ()) -> None:
+    def _commit_ddl(self, transaction: Transaction, steps: Sequence[DdlStatement] = ()) -> None:
         """Execute `steps`, rehearse the commit (R15) and commit. Only the last cannot be cancelled."""
 
         def prepare() -> None:
             for step in steps:
-                transaction.execute_ddl(step.statement, step.text)
+                transaction.execute_ddl(step)
             self._database.rehearse(transaction)
 
         try:
@@ -273,11 +273,11 @@ class Committer:
         if catalog is not None:
             self._database.require_quorum()
             catch_up(self._engine, transaction, catalog)  # the table locks then stop writers only for the rest
-            if locks.waits and any(is_concurrent(step.statement) for step in catalog.steps):
+            if locks.waits and any(is_concurrent(step) for step in catalog.steps):
                 for table_id, rejects_rows in indexed_tables(catalog.base, catalog.dictionary).items():
                     if rejects_rows:
                         locks.exclude_writers(transaction, table_id)
-            is_unlocked = locks.waits or all(is_concurrent(step.statement) for step in catalog.steps)
+            is_unlocked = locks.waits or all(is_concurrent(step) for step in catalog.steps)
             tables = () if is_unlocked else {*implied_locks(catalog.base, catalog.dictionary), *catalog.altered}
             if is_unlocked and not locks.waits and self._engine.sends_keys:  # A write would abort a functional index.
                 tables = {one for one, altered in catalog.altered.items() if altered.store.functional_indexes}

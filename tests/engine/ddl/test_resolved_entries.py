@@ -8,8 +8,7 @@ from exdbsql.engine.log.redo import changes_to_wire
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProtocolError
-from exdbsql.schema.types import codec
-from logged_ddl import apply_prepared, execute_ddl
+from logged_ddl import apply_prepared, execute_ddl, marked
 
 SCHEMA = """
 CREATE TABLE t (id int PRIMARY KEY, v int);
@@ -236,7 +235,7 @@ def test_local_rows_of_ddl_as_text_outlast_a_conflict_that_disappears(cluster):
     origin, _ = cluster.nodes
     ddl = "CREATE LOCAL TABLE mine (id int PRIMARY KEY)"
     _, lost = cluster.prepare(cluster.begin(ddl, mine={1: (1,)}))
-    _, _, *parts = codec.unpack(text_ddl.text_command(b"", lost))
+    parts = [text_ddl.fingerprint(origin.dictionary), [marked(ddl)], [], lost.to_bytes()]
     cluster.commit(cluster.begin("CREATE INDEX mine ON t (v)", 1))
     restored = after_restart(origin, lost, [ddl])
     cluster.commit(cluster.begin("DROP INDEX mine", 1))

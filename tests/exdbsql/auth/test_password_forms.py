@@ -3,8 +3,6 @@
 import json
 import os
 from contextlib import closing
-from types import SimpleNamespace
-from unittest.mock import Mock
 
 import psycopg
 import pytest
@@ -17,7 +15,7 @@ from exdbsql.auth.scram import ClientExchange
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import check_config
 from exdbsql.schema.base.passwords import Verifier, derive_keys, parse_verifier
-from exdbsql.schema.errors import NotSupportedError, OperationalError, ProtocolError
+from exdbsql.schema.errors import OperationalError, ProtocolError
 
 TWO_FORMS = [
     "zero\u200bwidth",
@@ -120,29 +118,3 @@ for n, password in enumerate(json.loads(sys.argv[2])):
     for password, verifier in zip(TWO_FORMS, verifiers, strict=True):
         admin.execute(f"ALTER ROLE ann PASSWORD '{verifier}'")
         check_logins(service, password, clients=[native])
-
-
-def test_a_cluster_of_level_1_stores_one_form(database, admin, serve, monkeypatch):
-    monkeypatch.setattr(type(database), "require_level", Mock(side_effect=NotSupportedError("node 0 has level 1")))
-    assert admin.session.execute(f"ALTER ROLE ann PASSWORD '{ONE_FORM[0]}'").notices == ()
-    (warning,) = admin.session.execute(f"ALTER ROLE ann PASSWORD '{TWO_FORMS[0]}'").notices
-    assert "set it again when all nodes are upgraded" in warning
-    assert len(parse_verifier(admin.session.dictionary.access.roles["ann"].verifier).keys) == 1
-    check_logins(serve(tls=False), TWO_FORMS[0], clients=[native])
-
-
-@pytest.mark.soak
-def test_a_password_with_two_forms_during_an_upgrade(tmp_path):
-    statement = f"ALTER ROLE ann PASSWORD '{TWO_FORMS[0]}'"
-    with released.running(
-        tmp_path, "CREATE TABLE t (a integer)", upgraded={1, 2}, commit=released.LEVEL_1_COMMIT
-    ) as cluster:
-        nodes = [SimpleNamespace(address=cluster.address(node)) for node in range(3)]
-        with closing(cluster.connect_consistent(2)) as connection:
-            connection.execute("CREATE USER ann")
-            (warning,) = connection.session.execute(statement).notices
-            assert "set it again when all nodes are upgraded" in warning
-        for node in nodes:
-            check_logins(node, TWO_FORMS[0], clients=[native])
-            with pytest.raises(OperationalError, match="authentication failed"):
-                native(node, TWO_FORMS[1])

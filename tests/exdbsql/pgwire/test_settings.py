@@ -6,7 +6,6 @@ import psycopg
 import pytest
 
 from exdbsql.commands.configuration.settings import usable_settings
-from exdbsql.commands.configuration.stored_settings import _level_1_reads
 from exdbsql.commands.configuration.tuning_settings import TUNING
 
 SHOWN = {
@@ -97,9 +96,6 @@ def test_tuning_settings_have_postgresql_s_definitions(conninfo):
 
 def test_stored_settings_of_other_versions():
     assert usable_settings({"join_collapse_limit": "0", "jit": "off", "a.b": "x"}) == {"jit": "off", "a.b": "x"}
-    known = [("work_mem", "64MB"), ("work_mem", "64kB"), ("jit", "OFF"), ("bytea_output", "hex"), ("a.b", "x")]
-    new = [("work_mem", "65536B"), ("jit", "of"), ("bytea_output", "escape"), ("enable_memoize", "on")]
-    assert [pair for pair in known + new if _level_1_reads(*pair)] == known
 
 
 def test_bytea_output(pg):

@@ -45,9 +45,9 @@ def test_a_new_cluster_starts_at_the_current_level_without_all_members(tmp_path,
         eventually(lambda: "node 2 supports only level 2" in reasons(cluster, 0), "the older node is refused")
 
 
-@pytest.mark.parametrize(("older", "statement"), [(1, "ALTER CLUSTER UPGRADE"), (2, "CREATE TABLE u (a integer)")])
-def test_a_level_waits_for_all_members_and_a_statement(tmp_path, announced, older, statement):
-    announced[2] = older
+@pytest.mark.parametrize("statement", ["ALTER CLUSTER UPGRADE", "CREATE TABLE u (a integer)"])
+def test_a_level_waits_for_all_members_and_a_statement(tmp_path, announced, statement):
+    announced[2] = 2
     with nodes(tmp_path, (2, 1, 1), is_disk=True) as cluster:
         connection = cluster.connect(0)
         connection.autocommit = True
@@ -61,18 +61,19 @@ def test_a_level_waits_for_all_members_and_a_statement(tmp_path, announced, olde
         cluster.ready()
         for node in (2, 1, 0):
             cluster.crash(node)
-        assert cluster.start(0).supports_level(SUPPORTED_LEVEL)
+        cluster.start(0)
+        assert cluster.node(0).supports_level(SUPPORTED_LEVEL)
         cluster.start(1)
         cluster.ready()
-        assert cluster.node(1).feature_level == older
+        assert cluster.node(1).feature_level == 2
         connection = cluster.connect(1)
         connection.autocommit = True
         connection.execute(statement)
         assert cluster.node(1).feature_level == SUPPORTED_LEVEL
 
 
-def test_a_node_of_level_0_is_refused_before_a_cluster_forms(tmp_path, announced):
-    announced[1] = 0
+def test_a_node_of_level_1_is_refused_before_a_cluster_forms(tmp_path, announced):
+    announced[1] = 1
     with nodes(tmp_path, (1, 1), start=False) as cluster:
         cluster.start(0)
         cluster.start(1)
@@ -80,11 +81,11 @@ def test_a_node_of_level_0_is_refused_before_a_cluster_forms(tmp_path, announced
 
 
 def test_a_restarted_node_learns_the_level_of_a_member_that_is_down(tmp_path, announced):
-    announced[2] = 1
+    announced[2] = 2
     with nodes(tmp_path, (3, 1, 1)) as cluster:
         cluster.crash(2)
         cluster.crash(1)
         cluster.start(1)
         cluster.ready()
         with pytest.raises(exdb.NotSupportedError, match="Node 2 runs an older version"):
-            cluster.databases[1].require_level(2, "the feature")
+            cluster.databases[1].require_level(3, "the feature")

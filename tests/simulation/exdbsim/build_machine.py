@@ -95,7 +95,7 @@ class BuildMachine(DefinitionMachine):
             transaction.has_unlisted_reads = rng.random() < 0.2
             if transaction.has_unlisted_reads:
                 self._bend(transaction, rng)
-            transaction.execute_ddl(parse_ddl(text)[0], text)
+            transaction.execute_ddl(parse_ddl(text)[0])
             self._run(transaction, f"INSERT INTO ledger VALUES ({self.node_id}, {rng.getrandbits(40)})")
             if transaction.catalog is None:
                 transaction.rollback()

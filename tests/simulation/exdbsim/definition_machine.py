@@ -13,7 +13,6 @@ from random import Random
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine, Work
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.ddl.access import as_role
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, IntegrityError
 from exdbsql.schema.model.access import SUPERUSER
@@ -81,7 +80,7 @@ class DefinitionMachine(EngineMachine):
             self._bend(transaction, rng)
         text = rng.choice(ALTERATIONS)
         (statement,) = parse_ddl(text, self.engine.dictionary.types)
-        transaction.execute_ddl(statement, text)
+        transaction.execute_ddl(statement)
         if rng.random() < 0.5:
             self._bend(transaction, rng)
 
@@ -124,8 +123,8 @@ class RoleMachine(DefinitionMachine):
 
     def _statement(self, rng: Random) -> str:
         if rng.random() < 0.3:
-            return as_role("clerk", f"COMMENT ON TABLE pliable IS '{rng.getrandbits(30)}'")
-        return as_role(SUPERUSER, rng.choice(ACCESS_CHANGES))
+            return f"AS ROLE clerk COMMENT ON TABLE pliable IS '{rng.getrandbits(30)}'"
+        return f"AS ROLE {SUPERUSER} {rng.choice(ACCESS_CHANGES)}"
 
     def command(self, rng: Random) -> bytes | None:
         return text_entry(self._statement(rng)) if rng.random() < 0.4 else super().command(rng)
@@ -135,7 +134,7 @@ class RoleMachine(DefinitionMachine):
 
     def _change_access(self, transaction: Transaction, rng: Random) -> None:
         text = self._statement(rng)
-        transaction.execute_ddl(parse_ddl(text)[0], text)
+        transaction.execute_ddl(parse_ddl(text)[0])
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
         access = self.engine.dictionary.access

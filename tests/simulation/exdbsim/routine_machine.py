@@ -41,7 +41,7 @@ class RoutineMachine(EngineMachine):
 
     def _define(self, transaction: Transaction, rng: Random) -> None:
         text = rng.choice(STATEMENTS)
-        transaction.execute_ddl(parse_ddl(text)[0], text)
+        transaction.execute_ddl(parse_ddl(text)[0])
 
     def _unwatched_rows(self) -> int:
         return sum(not saw_trigger for _, saw_trigger in self.engine.tables["watched"].rows.values())

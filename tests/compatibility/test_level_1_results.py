@@ -1,10 +1,10 @@
-"""Until feature level 2 is active, indexes and logged DDL have the results of the release of level 1."""
+"""Indexes and DDL in a log of feature level 1 replay with the results of its release."""
 
 import json
 import re
 import subprocess
 import sys
-from contextlib import ExitStack, closing
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -38,7 +38,6 @@ MIXED_STRINGS = [
         f"SELECT {a} UNION ALL SELECT {b}",
     )
 ]
-OLD, NEW = 0, 2
 UNDER_LEVEL_1 = """
 from exdbsql.engine.compat.rules import LEVEL_1_RULES
 from exdbsql.schema.base import overrides
@@ -105,34 +104,3 @@ def test_rows_that_corrected_definitions_would_reject_open(tmp_path):
             assert sorted(con.execute(f"SELECT id FROM t WHERE {condition}")) == [(1,), (2,)]
         con.execute("REFRESH MATERIALIZED VIEW m")
         assert sorted(con.execute("TABLE m")) == [(1, "a"), (2, "a")]
-
-
-@pytest.mark.slow
-def test_all_members_reach_the_same_verdict(tmp_path):
-    schema = "CREATE TABLE t (v text); CREATE UNIQUE INDEX ON t ((1)) WHERE v SIMILAR TO '\\d';"
-    schema += "CREATE TABLE m (c char(3), s text); CREATE UNIQUE INDEX ON m (coalesce(c, s));"
-    with (
-        released.running(tmp_path, schema, upgraded={1, NEW}, commit=released.LEVEL_1_COMMIT) as cluster,
-        ExitStack() as stack,
-    ):
-        old, new = (stack.enter_context(closing(cluster.connect_consistent(node))) for node in (OLD, NEW))
-        old.execute("INSERT INTO t VALUES ('1'), ('2'), ('d')")
-        with pytest.raises(exdbsql.IntegrityError, match="Until feature level 2 is active"):
-            new.execute("INSERT INTO t VALUES ('d')")
-        new.execute("ALTER TABLE t ADD is_digit boolean GENERATED ALWAYS AS (v SIMILAR TO '\\d') STORED")
-        for connection in (old, new):
-            assert sorted(connection.execute("TABLE t")) == [("1", False), ("2", False), ("d", True)]
-        old.execute("INSERT INTO m VALUES ('a', NULL), (NULL, 'a ')")
-        new.execute("ALTER TABLE m ADD g text GENERATED ALWAYS AS (coalesce(c, s)) STORED")
-        with pytest.raises(exdbsql.DataError):
-            old.execute("ALTER TABLE m ADD n bigint GENERATED ALWAYS AS (-(-2147483648)) STORED")
-        for connection in (old, new):
-            assert connection.execute("SELECT * FROM m ORDER BY g").fetchall() == [
-                ("a  ", None, "a"),
-                (None, "a ", "a "),
-            ]
-        with pytest.raises(exdbsql.NotSupportedError, match="feature level 2"):
-            new.execute("CREATE VIEW has_key AS SELECT jsonb_exists('{}', v) FROM t")
-        cluster.upgrade(OLD)
-        new.execute("INSERT INTO t VALUES ('d')")
-        assert cluster.status(NEW)["cluster"]["feature_level"] == 3

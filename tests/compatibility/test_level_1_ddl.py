@@ -1,4 +1,4 @@
-"""DDL that the release of feature level 1 rejects waits for level 2, and its rejected log entries stay rejected."""
+"""DDL in a log of feature level 1 has the outcome that it had in its release."""
 
 import json
 from dataclasses import replace
@@ -6,18 +6,15 @@ from dataclasses import replace
 import pytest
 import released
 
-import exdbsql
 from exdbsql.cluster.replica.agreements import Agreements
 from exdbsql.database.database import Database as SessionDatabase
-from exdbsql.engine.compat import text_ddl
-from exdbsql.engine.compat.rules import level_2_feature
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.sql_types import TEXT
+from logged_ddl import replay_text
 
-OLD, NEW = 0, 2
 SCHEMA = """
 CREATE TABLE t (
     id int PRIMARY KEY, a int NOT NULL, b text, up int CONSTRAINT up REFERENCES t, twice int GENERATED ALWAYS AS (a * 2) STORED
@@ -95,8 +92,6 @@ LEVEL_2 = [
     "ALTER TABLE o1 ALTER c TYPE bool USING n IS NOT NULL",
     *LOGGED_BY_THE_RELEASE,
 ]
-LONG = "n" * 70
-ADD_KEY = "ALTER TABLE keyless ADD id serial PRIMARY KEY"
 APPLY = """
 import json
 connection = exdbsql.connect()
@@ -111,38 +106,26 @@ print(json.dumps(failed))
 """
 
 
-def test_exactly_the_statements_that_the_release_rejects_need_the_level():
+def test_exactly_the_statements_that_the_release_rejects_are_rejected():
     failed = released.run(APPLY, *SCHEMA.split(";"), *LEVEL_1, *LEVEL_2, commit=released.LEVEL_1_COMMIT)
     assert json.loads(failed) == LEVEL_2
-    dictionary = Dictionary().with_all(parse_ddl(SCHEMA))
-    for text in LEVEL_1:
-        assert level_2_feature(text, dictionary) is None, text
-        dictionary = dictionary.with_all(parse_ddl(text))
-    assert [text for text in LEVEL_2 if not level_2_feature(text, dictionary)] == []
+    database = Database(Dictionary().with_all(parse_ddl(SCHEMA)))
+    assert [text for text in LEVEL_1 + LEVEL_2 if replay_text(database, text)] == LEVEL_2
 
 
-def test_a_future_function_needs_the_level_without_a_gate(monkeypatch):
+def test_a_future_function_is_rejected_without_a_gate(monkeypatch):
     (length,) = [one for one in REGISTRY.functions["length"] if one.args == (TEXT,)]
     monkeypatch.setitem(REGISTRY.functions, "future", [replace(length, name="future")])
     monkeypatch.setitem(REGISTRY.functions, "md5", [replace(length, name="md5", args=(TEXT, TEXT))])
-    for call, feature in (("future('a')", "future()"), ("md5('a', 'b')", "md5(text, text)")):
-        assert level_2_feature(f"CREATE VIEW v AS SELECT {call}", Dictionary()) == f"the function {feature}"
+    for call in ("future('a')", "md5('a', 'b')"):
+        assert replay_text(Database(Dictionary()), f"CREATE VIEW v AS SELECT {call}").sqlstate == "0A000"
 
 
-def test_a_nested_join_is_applied_but_not_proposed():
-    dictionary = Dictionary().with_all(parse_ddl("CREATE TABLE t (a int)"))
+def test_a_nested_join_lacks_its_last_table():
+    database = Database(Dictionary().with_all(parse_ddl("CREATE TABLE t (a int)")))
     text = "CREATE VIEW v AS SELECT {}.a FROM t a JOIN t b JOIN t c ON true ON true"
-    assert "nested JOIN" in level_2_feature(text.format("a"), dictionary)
-    database = Database(dictionary)
-    assert text_ddl.apply_statement(database, 1, "ddl1", text_ddl.marked(text.format("c"))).sqlstate == "42P01"
-    assert text_ddl.apply_statement(database, 2, "ddl1", text_ddl.marked(text.format("a"))) is None
-
-
-def test_a_using_that_reads_a_converted_column_is_applied_but_not_proposed():
-    dictionary = Dictionary().with_all(parse_ddl("CREATE TABLE t (a int)"))
-    text = "ALTER TABLE t ADD b int DEFAULT 2, ALTER a TYPE bigint USING b, ALTER b TYPE text USING a"
-    assert "USING" in level_2_feature(text, dictionary)
-    assert level_2_feature("ALTER TABLE t ADD b int, ALTER a TYPE text, ALTER b TYPE text USING b", dictionary) is None
+    assert replay_text(database, text.format("c")).sqlstate == "42P01"
+    assert replay_text(database, text.format("a")) is None
 
 
 def applied_at_level_1(setup, text):
@@ -152,7 +135,7 @@ def applied_at_level_1(setup, text):
     connection.autocommit = True
     for statement in setup:
         connection.execute(statement)
-    assert text_ddl.apply_statement(engine, engine.head[1] + 1, "ddl1", text_ddl.marked(text)) is None
+    assert replay_text(engine, text) is None
     return connection
 
 
@@ -175,67 +158,8 @@ def test_renaming_a_label_that_a_check_uses_stays_rejected():
         parse_ddl("CREATE TYPE e AS ENUM ('a', 'b'); CREATE TABLE t (e e CHECK (e <> 'b'))")
     )
     text = "ALTER TYPE e RENAME VALUE '{}' TO 'c'"
-    assert level_2_feature(text.format("a"), dictionary) is None
-    assert level_2_feature(text.format("b"), dictionary)
-    error = text_ddl.apply_statement(Database(dictionary), 1, "ddl1", text_ddl.marked(text.format("b")))
-    assert error.sqlstate == "22P02"
-
-
-def test_an_invalid_statement_gets_its_own_error():
-    with pytest.raises(exdbsql.ProgrammingError, match="function misspelt does not exist"):
-        level_2_feature("CREATE VIEW v AS SELECT misspelt(1)", Dictionary())
-
-
-@pytest.mark.slow
-def test_rolling_upgrade_to_level_2(tmp_path):
-    options = {"is_disk": True, "upgraded": {1, NEW}, "commit": released.LEVEL_1_COMMIT}
-    with released.running(tmp_path, SCHEMA, **options) as cluster:
-        with cluster.connect_consistent(OLD) as old, cluster.connect_consistent(NEW) as new:
-            for text in LOGGED_BY_THE_RELEASE:
-                with pytest.raises(exdbsql.Error):
-                    old.execute(text)
-            old.execute(f"CREATE TABLE {LONG[:63]} (a int)")
-            with pytest.raises(exdbsql.Error):
-                old.execute(f"CREATE VIEW rejected AS SELECT a FROM {LONG}")
-            new.execute(f"ALTER TABLE {LONG} ADD b{LONG} int")
-            assert old.execute(f"SELECT b{LONG[:62]} FROM {LONG[:63]}").fetchall() == []
-            for text in LEVEL_1:
-                new.execute(text)
-            for new.autocommit in (True, False):
-                for text in LEVEL_2:
-                    with pytest.raises(exdbsql.NotSupportedError, match=r"(?s)level 2.*Node 0 runs an older version"):
-                        new.execute(text)
-                    new.rollback()
-            new.autocommit = True
-            for text in ("CREATE TABLE copy (LIKE t INCLUDING ALL)", "INSERT INTO keyless VALUES (7), (8)"):
-                new.execute(text)
-            with pytest.raises(exdbsql.NotSupportedError, match="level 2"):
-                new.execute(ADD_KEY)
-            assert old.execute("INSERT INTO copy VALUES (1, 2) RETURNING twice").fetchall() == [(4,)]
-            assert old.execute("SELECT nextval('counter')").fetchall() == [(1,)]
-            new.execute("ALTER SEQUENCE counter INCREMENT 100")
-            assert old.execute("SELECT nextval('counter')").fetchall() == [(33,)]
-        cluster.upgrade(OLD)
-        assert cluster.status(OLD)["cluster"]["feature_level"] == 1
-        with cluster.connect_consistent(OLD) as upgraded:
-            for text in (*LEVEL_2, ADD_KEY):
-                upgraded.execute(text)
-            assert upgraded.execute("SELECT nextval('counter')").fetchall() == [(33 + 32 * 100,)]
-        assert cluster.status(NEW)["cluster"]["feature_level"] == 3
-
-        assert cluster.terminate(OLD) == 0
-        cluster.upgraded -= {OLD}
-        assert cluster.start(OLD).wait(30) != 0
-        assert "too many values to unpack" in cluster.log(OLD)
-        cluster.upgraded |= {OLD}
-        cluster.start(OLD)
-        cluster.wait_ready(OLD)
-        catalogs = set()
-        for node in range(3):
-            with cluster.connect_consistent(node) as connection:
-                catalogs.add(tuple(connection.execute("SELECT relname, relnatts FROM pg_class ORDER BY 1, 2")))
-                assert connection.execute("TABLE keyless ORDER BY id").fetchall() == [(7, None, 1), (8, None, 2)]
-        assert len(catalogs) == 1
+    assert replay_text(Database(dictionary), text.format("a")) is None
+    assert replay_text(Database(dictionary), text.format("b")).sqlstate == "22P02"
 
 
 def test_the_release_refuses_a_checkpoint_of_level_2():
