@@ -29,7 +29,7 @@ class SessionWait(Wait):
 
     def __init__(self, session: Any) -> None:
         super().__init__()
-        self.pid: int = session.activity.pid
+        self.pid: int = session.pid
         self.role: str = session.settings.session_user
 
 

@@ -33,10 +33,12 @@ from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
-from exdbsql.session.databases import end_sessions
+from exdbsql.session.databases import CLOSE_WAIT_S
 from exdbsql.session.limits.watchdog import Watchdog
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.session import Session
+from exdbsql.session.system.activity import Activity
+from exdbsql.session.system.setting_functions import SettingFunctions
 from exdbsql.session.transactions.group_commit import GroupCommit
 
 _END_TIMEOUT_S: Final = 5.0
@@ -82,7 +84,7 @@ class Database:
         self.group_commit = GroupCommit(storage) if isinstance(storage, Storage) else None
         self.backups = BackupSource(engine, replication)
         self._sessions: set[Session] = set()
-        engine.on_database_removed = partial(end_sessions, self._sessions)
+        engine.on_database_removed = partial(_end_sessions, self._sessions)
         engine.on_discarded = Reclaimer(engine, self._release_stale_plans).note
         if replication is not None:
             replication.forget_plans = self.statements.forget_plans
@@ -124,6 +126,7 @@ class Database:
             InterfaceError: the database is closed.
         """
         session = Session(self)
+        session.block.given_values.settings = SettingFunctions(session.settings, session.block, Activity(session, self))
         with self._lock:
             if self._closed:
                 raise InterfaceError(f"the database {self.name} is closed", sqlstate="08003", hint=hint_after_fork())
@@ -334,3 +337,10 @@ class Database:
 
     def __exit__(self, *exception: object) -> None:
         self.close()
+
+
+def _end_sessions(sessions: set[Session], name: str) -> None:
+    """End the sessions in a database that another node dropped or renamed."""
+    for session in list(sessions):
+        if session.path.database == name:
+            session.end_later(CLOSE_WAIT_S)

@@ -35,20 +35,12 @@ SAMPLE_ROWS: Final = 32
 """The memory estimate reads this many rows at each end of a table."""
 
 
-class MonitoredActivity(Protocol):
-    """What a session does."""
+class MonitoredSession(Protocol):
+    """An open session."""
 
     @property
     def state(self) -> str:
         """One of "active", "waiting", "idle" and "idle in transaction"."""
-
-
-class MonitoredSession(Protocol):
-    """A session."""
-
-    @property
-    def activity(self) -> MonitoredActivity:
-        """What it does."""
 
 
 class MonitoredDatabase(Protocol):
@@ -76,7 +68,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     if database.replication is not None:
         node = database.replication.node
         cluster, role = _cluster(node), "detached" if node.is_detached else node.status().role
-    states = Counter(session.activity.state for session in database.sessions())
+    states = Counter(session.state for session in database.sessions())
     has_disk_failure = database.storage is not None and database.storage.is_failing
     reason = why_not_ready(cluster, is_closed=database.is_closed, has_disk_failure=has_disk_failure)
     backup = database.backups.schedule

@@ -32,7 +32,7 @@ class ExtendedProtocol:
         self.portal: Portal | None = None
         self._executor, self._session, self._output = executor, executor.session, output
         self._parsed: dict[tuple[bytes, tuple[int, ...], str], ParsedStatement] = {}
-        self._session.activity.statement_views.unnamed_portal = self._unnamed_portal_text
+        self._session.unnamed_portal = self._unnamed_portal_text
 
     def parse(self, body: bytes, following: int) -> None:
         """Parse."""

@@ -29,7 +29,7 @@ from exdbsql.scheduling.executors import SHARE, Executor, Pools
 from exdbsql.scheduling.idle_timeout import IdleTimeout
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.session.session import Session
+from exdbsql.session.session import Client, Session
 
 Input = TypeVar("Input")
 Input_contra = TypeVar("Input_contra", contravariant=True)
@@ -101,7 +101,8 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._transport = transport
         self._scheduler.links.add(self)
         disconnect = partial(self._scheduler.in_loop, self._end_by_command)
-        self._session.activity.serve(transport.get_extra_info("peername"), disconnect, self._cancel_by_command)
+        self._session.timer.time_all()
+        self._session.client = Client(transport.get_extra_info("peername"), disconnect, self._cancel_by_command)
         self._descriptor = transport.get_extra_info("socket").fileno()
         receiver = transport if isinstance(transport, TlsTransport) else self
         self._is_plain = receiver is self and os.name == "posix"

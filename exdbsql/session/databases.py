@@ -1,17 +1,15 @@
 """Chooses the database of a session, and checks the statements on databases that depend on open sessions."""
 
-from threading import Thread
+from collections.abc import Callable
 from time import monotonic, sleep
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.commands.configuration.stored_settings import check_stored_setting
+from exdbsql.commands.context import CommandSession
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase, command_tag
 from exdbsql.session.owner import SessionOwner
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
 
 CLOSE_WAIT_S = 5.0
 """How long a statement waits for other sessions to end. A client's close does not wait for the server."""
@@ -30,16 +28,16 @@ def chosen_database(owner: SessionOwner, name: str | None) -> str:
 
 
 def check_database_statement(
-    owner: SessionOwner, session: "Session", statement: CreateDatabase | AlterDatabase | DropDatabase
-) -> None:
-    """Raise unless the session can run the statement now. FORCE ends this node's sessions in the database."""
+    owner: SessionOwner, session: CommandSession, statement: CreateDatabase | AlterDatabase | DropDatabase
+) -> bool:
+    """Raise unless the session can run the statement now. Return whether it needs a database without sessions."""
     if isinstance(statement, AlterDatabase):
         if statement.setting in ("role", "session_authorization"):
             raise NotSupportedError(f"{statement.setting} as a setting of a database is not supported")
         if statement.setting is not None:
             check_stored_setting(session, statement.setting, statement.value)
         if statement.new_name is None:
-            return
+            return False
     elif not session.block.autocommitting:
         raise OperationalError(
             f"{command_tag(statement)} cannot run inside a transaction block",
@@ -47,35 +45,19 @@ def check_database_statement(
             hint="Use a connection in autocommit mode.",
         )
     if isinstance(statement, CreateDatabase) or statement.name not in session.dictionary.databases:
-        return
-    if statement.name == session.path.database:
+        return False
+    if statement.name == session.names.path.database:
         verb = "drop" if isinstance(statement, DropDatabase) else "rename"
         raise OperationalError(f"cannot {verb} the currently open database", sqlstate=states.OBJECT_IN_USE)
     session.permanent_dictionary.with_ddl(statement)  # checks the privileges before any session is ended
     owner.require_quorum()
-    if isinstance(statement, DropDatabase) and statement.force:
-        others = owner.sessions_in(statement.name)
-        for other in others:
-            session.require_signal(other, "end a session")
-        for other in others:
-            other.end(CLOSE_WAIT_S)
-    _require_unused(owner, statement.name)
+    return True
 
 
-def end_sessions(sessions: set["Session"], name: str) -> None:
-    """End the sessions in a database that another node dropped or renamed.
-
-    They refuse statements at once. Other threads close them, because the caller holds the commit lock.
-    """
-    for session in list(sessions):
-        if session.path.database == name:
-            session.begin_shutdown()
-            Thread(target=session.end, args=(CLOSE_WAIT_S,), name="exdbsql end session", daemon=True).start()
-
-
-def _require_unused(owner: SessionOwner, name: str) -> None:
+def require_unused(name: str, sessions_in: Callable[[str], object]) -> None:
+    """Wait for the sessions in a database to end. Raises OperationalError 55006 after `CLOSE_WAIT_S`."""
     deadline = monotonic() + CLOSE_WAIT_S
-    while owner.sessions_in(name):
+    while sessions_in(name):
         if monotonic() >= deadline:
             raise OperationalError(f'database "{name}" is being accessed by other users', sqlstate=states.OBJECT_IN_USE)
         sleep(0.01)

@@ -14,7 +14,6 @@ if TYPE_CHECKING:
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.session.limits.watchdog import Watchdog
     from exdbsql.session.locking.lock_manager import LockManager
-    from exdbsql.session.session import Session
     from exdbsql.session.transactions.group_commit import GroupCommit
 
 
@@ -52,15 +51,3 @@ class SessionOwner(CommandDatabase, Protocol):
 
     def rehearse(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit."""
-
-    def sessions(self) -> list[Session]:
-        """The open sessions."""
-
-    def open_session(self, database: str | None = None) -> Session:
-        """Open a session in a database."""
-
-    def sessions_in(self, database: str) -> list[Session]:
-        """This node's open sessions in a database."""
-
-    def forget(self, session: Session) -> None:
-        """Unregister a closed session."""

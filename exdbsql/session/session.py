@@ -4,11 +4,16 @@ Statements run through :mod:`.pipeline`. As in PostgreSQL, an error marks an ope
 raise 25P02 until ROLLBACK or ROLLBACK TO SAVEPOINT.
 """
 
+import itertools
+import os
 from _thread import start_new_thread
 from collections.abc import Callable, Mapping, Sequence
+from datetime import UTC, datetime
 from functools import partial
+from math import inf
+from threading import Thread
 from time import monotonic, perf_counter, sleep
-from typing import Any, TypeVar
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from exdbsql.commands.cluster_calls import NodeCalls
 from exdbsql.commands.configuration.setting_definitions import kilobytes, milliseconds
@@ -27,14 +32,14 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.replication.standby import is_standby
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.errors import InterfaceError, ProgrammingError
+from exdbsql.schema.errors import Error, InterfaceError, ProgrammingError
 from exdbsql.schema.model.access import denied
 from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
-from exdbsql.session.databases import check_database_statement, chosen_database
+from exdbsql.session.databases import CLOSE_WAIT_S, check_database_statement, chosen_database, require_unused
 from exdbsql.session.forecast import Forecast
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.limits.held_state import HeldState
@@ -46,20 +51,47 @@ from exdbsql.session.pipeline import Pipeline
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.routines.host import SessionHost
 from exdbsql.session.statement_timer import StatementTimer
-from exdbsql.session.system.activity import Activity
-from exdbsql.session.system.setting_functions import SettingFunctions
 from exdbsql.session.transactions.commits import Committer
 from exdbsql.session.transactions.consistency import Consistency
+from exdbsql.session.transactions.shared_snapshots import SessionSnapshots
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities
 
 T = TypeVar("T")
+
+_pids: Final = itertools.count(os.getpid() << 12)
+"""The offset makes it unlikely that the sessions of two nodes share an ID."""
+
+
+class Client(NamedTuple):
+    """A remote client: its socket address, and thread-safe functions that end its connection and its request."""
+
+    peer: object
+    disconnect: Callable[[Error], None]
+    cancel: Callable[[], None]
+
+
+class SessionRegistry(SessionOwner, Protocol):
+    """A database with its open sessions. The parts of a session see only the `SessionOwner`."""
+
+    def sessions(self) -> list["Session"]:
+        """The open sessions."""
+
+    def sessions_in(self, database: str) -> list["Session"]:
+        """This node's open sessions in a database."""
+
+    def open_session(self, database: str | None = None) -> "Session":
+        """Open a session in a database."""
+
+    def forget(self, session: "Session") -> None:
+        """Unregister a closed session."""
 
 
 class Session:
     """The :class:`~exdbsql.common.interface.SessionInterface` of a database in this process.
 
     Attributes:
+        unnamed_portal: returns the statement of the protocol's unnamed portal, if there is one.
         notices: those that the client has not received yet.
         prepared: statements that PREPARE has given a name.
         skipped_roles: the unknown roles that statements have skipped with a warning.
@@ -68,7 +100,10 @@ class Session:
         may_use_files: whether COPY may read and write files of this process's machine.
     """
 
-    def __init__(self, database: SessionOwner) -> None:
+    def __init__(self, database: SessionRegistry) -> None:
+        self.pid, self.started = next(_pids) % (2**31 - 1) + 1, datetime.now(UTC)
+        self.client: Client | None = None
+        self.unnamed_portal: Callable[[], str | None] = lambda: None
         self.may_use_files = True
         self.copying: CopyIn | None = None
         self.prepared: dict[str, Prepare] = {}
@@ -88,7 +123,9 @@ class Session:
         self.consistency: Consistency = Consistency(database, block, guard)
         plans = SessionPlans(database, self.settings, block, guard, self.notice)
         self.plans: SessionPlans = plans
-        timer = self.timer = StatementTimer(self, database.statistics)
+        timer = self.timer = StatementTimer(
+            self.pid, self.settings, block, plans, self.consistency, database.statistics
+        )
         committer = Committer(self.settings, block, locks, guard, timer, self.consistency)
         self.check_held = self.settings.check_growth = HeldState(database.engine, block, self.prepared).check_growth
         utilities = Utilities(self, database, block, guard, timer, committer, self.check_held)
@@ -96,10 +133,10 @@ class Session:
         self.streams = pipeline.streams
         self.history_bytes: int | None = None
         self.forecast = Forecast(database, block, plans, self.consistency)
-        self.activity = Activity(self, database.sessions)
+        self.snapshots = SessionSnapshots(database.engine, block)
         self.notifications = locks.notifications
-        self.notifications.pid, self.notifications.in_transaction = self.activity.pid, lambda: block.is_open
-        block.given_values.settings = SettingFunctions(self.settings, block, self.activity)
+        self.notifications.pid, self.notifications.in_transaction = self.pid, lambda: block.is_open
+        locks.end_session = self.terminate
         self.settings.changed, locks.on_wait = self._apply_settings, timer.note_wait
 
         # The methods that a part implements are bound here, which saves a call.
@@ -112,7 +149,7 @@ class Session:
         self.check_may_run, self.lock_tables = pipeline.check_may_run, pipeline.lock_tables
         self.commit, self.rollback, self.renew = committer.commit, committer.rollback, committer.renew
         self.fire_deferred = committer.fire_deferred
-        self.run_cancellable, self.record_copy = guard.run_cancellable, timer.finish_copy
+        self.run_cancellable = guard.run_cancellable
         self.require_superuser, self.require_privilege = plans.require_superuser, plans.require_privilege
         self.require_create, self.check_roles = plans.require_create, plans.authorization.access
         self.check_preparable, self.known_plan, self.redact = plans.check_preparable, plans.known_plan, plans.redact
@@ -214,6 +251,15 @@ class Session:
         return bool(self._running.thread) or self.streams.is_sending
 
     @property
+    def state(self) -> str:
+        """One of "active", "waiting", "idle" and "idle in transaction"."""
+        if self.coordination.awaited is not None:  # LOCK TABLE waits while `is_running` is false
+            return "waiting"
+        if self.is_running or self.copying is not None:
+            return "active"
+        return "idle in transaction" if self.block.is_open else "idle"
+
+    @property
     def target_description(self) -> tuple[str, int | None]:
         """The database's name, and the node's id where it is in a cluster."""
         return self.database_name, self._database.node_id
@@ -230,7 +276,7 @@ class Session:
         self.block.autocommit = value
 
     def take_notices(self) -> list[str]:
-        """What was to be said beside results since the last call."""
+        """Return the notices since the last call."""
         if not self.notices:
             return []
         notices, self.notices = self.notices, []
@@ -253,21 +299,34 @@ class Session:
         self._running.cancel()
 
     def begin_shutdown(self) -> bool:
-        """From another thread: have nothing more begin, and stop the statement that runs. Whether nothing runs any more."""
+        """Refuse new statements and cancel the running one, from any thread. Return whether the session is idle."""
         if self._running.end_when_at_rest():
             return True
         self._running.cancel()
         return False
 
     def end(self, timeout_s: float) -> None:
-        """From another thread: stop the statement that runs, wait for that so long, and close."""
+        """Cancel the running statement, wait up to `timeout_s` for its end, and close. Call it from another thread."""
         deadline = monotonic() + timeout_s
         while not self.begin_shutdown() and monotonic() < deadline:
             sleep(0.005)
         self._close()
 
+    def terminate(self, error: Error) -> None:
+        """End the session without waiting, from any thread. A remote client receives the error."""
+        if self.client is not None:
+            self.client.disconnect(error)
+        else:
+            self.end_later(inf)
+            self.cancel()
+
+    def end_later(self, timeout_s: float) -> None:
+        """Refuse statements at once, and call `end` in another thread. The caller may hold the commit lock."""
+        Thread(target=self.end, args=(timeout_s,), name="exdbsql end session", daemon=True).start()
+        self.begin_shutdown()
+
     def after_fork(self) -> None:
-        """In a forked process: end without a word; what is open is the parent's."""
+        """End the session in a forked process. There is no rollback, because the parent owns the transaction."""
         self._running.end()
 
     def close(self) -> None:
@@ -276,7 +335,7 @@ class Session:
             self._close()
 
     def abandon(self) -> None:
-        """`close` for a destructor. Where this very thread may have a lock that closing takes, another one does it."""
+        """`close` for a destructor. It uses a new thread if this one may hold a lock that closing needs."""
         may_have_sent = self.block.early is not None and self.block.transaction is not None
         is_locked = self.engine.commit_lock.locked() or self.engine.recent.lock.locked()
         if may_have_sent or is_locked or self.block.locks.may_block_close:
@@ -319,12 +378,21 @@ class Session:
         return found
 
     def check_database_statement(self, statement: CreateDatabase | AlterDatabase | DropDatabase) -> None:
-        """Raise an error if this session cannot run the statement now."""
-        check_database_statement(self._database, self, statement)
+        """Raise an error if this session cannot run the statement now. FORCE ends the sessions in the database."""
+        if not check_database_statement(self._database, self, statement):
+            return
+        if isinstance(statement, DropDatabase) and statement.force:
+            others = self._database.sessions_in(statement.name)
+            for other in others:
+                self.require_signal(other, "end a session")
+            for other in others:
+                other.end(CLOSE_WAIT_S)
+        require_unused(statement.name, self._database.sessions_in)
 
     def import_snapshot(self, identifier: str) -> None:
         """Execute SET TRANSACTION SNAPSHOT."""
-        self._guard.run_guarded(lambda name, _: self.activity.snapshots.adopt(name), identifier, None)
+        exporters = [other.snapshots for other in self._database.sessions()]
+        self._guard.run_guarded(self.snapshots.adopt, identifier, exporters)
 
     def receive_notifications(self, timeout_s: float) -> list[Notification]:
         """Wait for the next batch of notifications. Return none after the timeout."""
@@ -362,6 +430,10 @@ class Session:
     def copy_out(self, sql: str) -> CopyOut:
         """Begin a COPY TO STDOUT; errors as of :class:`~exdbsql.commands.copy.copy_out.CopyOut`."""
         return self._begin_copy(CopyOut, sql)
+
+    def record_copy(self, rows: int) -> None:
+        """Add a finished COPY FROM STDIN to the statistics."""
+        self.timer.finish_copy(self.last_query, rows)
 
     def _begin_copy(self, kind: Callable[["Session", Copy], T], sql: str) -> T:
         self.pipeline.last_query, self.timer.started = sql, perf_counter()

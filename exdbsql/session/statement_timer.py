@@ -3,11 +3,13 @@
 `Pipeline.run` counts the untimed calls itself; see :mod:`exdbsql.monitoring.statements`.
 """
 
+from datetime import UTC, datetime
 from math import inf
 from time import perf_counter, time
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.commands.configuration.setting_definitions import LOG_DURATION, milliseconds
+from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.result import Answer
 from exdbsql.monitoring.query_text import for_log
@@ -15,10 +17,9 @@ from exdbsql.monitoring.statements import CREDIT, FAST_S, NO_USAGE, TIMED_FIRST,
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import SlowStatement
 from exdbsql.schema.errors import ConflictError
-from exdbsql.session.start_times import SessionStartTimes
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
+from exdbsql.session.plans import SessionPlans
+from exdbsql.session.transactions.consistency import Consistency
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 SLOW_S: Final = 1.0
 """The status lists statements of this duration while the log is off."""
@@ -37,17 +38,20 @@ class StatementTimer:
         untimed_above: a call is untimed if its shape has more credit than this. Any value but 0 times all calls.
     """
 
-    __slots__ = (
-        *("_block", "_is_served", "_log_s", "_session", "_slow_s", "_statistics", "_utilities", "ended", "started"),
-        "untimed_above",
-    )
-
-    def __init__(self, session: "Session", statistics: Statistics) -> None:
+    def __init__(
+        self,
+        pid: int,
+        settings: Settings,
+        block: TransactionBlock,
+        plans: SessionPlans,
+        consistency: Consistency,
+        statistics: Statistics,
+    ) -> None:
         self.started: float | None = None
         self.ended = 0.0
         self.untimed_above = 0
-        self._session = session
-        self._block = session.block
+        self._pid, self._settings, self._block = pid, settings, block
+        self._plans, self._consistency = plans, consistency
         self._block.start_times = SessionStartTimes(self._block, self)
         self._statistics = statistics
         self._is_served = False
@@ -55,7 +59,7 @@ class StatementTimer:
         self._utilities: dict[tuple[str, str], Usage] = {}
         statistics.sessions += 1
         if statistics.log_min_duration_ms >= 0:
-            session.settings.set_defaults({LOG_DURATION: str(statistics.log_min_duration_ms)})
+            self._settings.set_defaults({LOG_DURATION: str(statistics.log_min_duration_ms)})
             self.refresh()
 
     def time_all(self) -> None:
@@ -65,10 +69,10 @@ class StatementTimer:
 
     def refresh(self) -> None:
         """Apply changed settings."""
-        threshold = self._session.settings.get(LOG_DURATION)
+        threshold = self._settings.get(LOG_DURATION)
         self._log_s = inf if threshold == "-1" else milliseconds(threshold) / 1000
         self._slow_s = SLOW_S if self._log_s == inf else self._log_s
-        may_wait = self._session.consistency.catches_up
+        may_wait = self._consistency.catches_up
         self.untimed_above = CREDIT if self._is_served or may_wait or not self._log_s else 0
 
     @property
@@ -119,9 +123,8 @@ class StatementTimer:
             self._usage_of_text(sql).add(1, max(answer[2], 0), self.ended - started)
         return answer
 
-    def finish_copy(self, rows: int) -> None:
+    def finish_copy(self, sql: str, rows: int) -> None:
         """Record a COPY FROM STDIN, including the time in which the client sent its data."""
-        sql = self._session.last_query
         self._usage_of_text(sql).add(1, rows, self.end(sql))
 
     def fail(self, sql: str, problem: BaseException) -> None:
@@ -160,7 +163,7 @@ class StatementTimer:
         return usage
 
     def _usage_of_text(self, sql: str) -> Usage:
-        key = self._session.settings.current_user, sql
+        key = self._settings.current_user, sql
         usage = self._utilities.get(key, NO_USAGE)
         if usage.is_removed:
             usage = self._look_up(sql)
@@ -171,14 +174,43 @@ class StatementTimer:
         return usage
 
     def _look_up(self, sql: str) -> Usage:
-        return self._statistics.statements.usage_of(self._role_id(), self._session.path.database, sql)
+        return self._statistics.statements.usage_of(self._role_id(), self._plans.path.database, sql)
 
     def _role_id(self) -> int:
-        role = self._session.dictionary.access.roles.get(self._session.settings.current_user)
+        role = self._plans.catalog.dictionary.access.roles.get(self._settings.current_user)
         return -1 if role is None else role.id
 
     def _add_slow(self, sql: str, seconds: float) -> None:
-        session = self._session
-        user, query = session.settings.current_user, for_log(sql)
-        slow = SlowStatement(time(), round(1000 * seconds, 3), session.activity.pid, user, session.database_name, query)
+        user, query = self._settings.current_user, for_log(sql)
+        database = self._plans.path.database or self._plans.path.default_database
+        slow = SlowStatement(time(), round(1000 * seconds, 3), self._pid, user, database, query)
         self._statistics.add_slow(self._role_id(), slow, logged=seconds >= self._log_s)
+
+
+class SessionStartTimes:
+    """Converts a session's start times to timestamps when ``statement_timestamp()`` or ``now()`` needs them."""
+
+    def __init__(self, block: TransactionBlock, timer: StatementTimer) -> None:
+        self._block, self._timer = block, timer
+        self._offset_s = time() - perf_counter()
+        self._statement = 0.0, datetime.now(UTC)
+
+    def statement(self) -> datetime:
+        """The start of the client's statement. An untimed statement is short, and starts now."""
+        started = self._timer.started = self._timer.started or perf_counter()
+        if started != self._statement[0]:
+            self._statement = started, self._timestamp(started)
+        return self._statement[1]
+
+    def transaction(self) -> datetime:
+        """The start of the first statement of the transaction."""
+        block, statement = self._block, self.statement()
+        return (
+            statement if block.autocommitting or not block.started else min(statement, self._timestamp(block.started))
+        )
+
+    def _timestamp(self, moment: float) -> datetime:
+        # The thread may pause between the readings. The offset changes only as far as they prove it wrong.
+        before, now, after = perf_counter(), time(), perf_counter()
+        self._offset_s = min(max(self._offset_s, now - after), now - before)
+        return datetime.fromtimestamp(moment + self._offset_s, UTC)

@@ -1,4 +1,4 @@
-"""Advisory lock and notification functions. The session implements them (:mod:`exdbsql.session.locking.coordination`)."""
+"""Advisory lock and notification functions, which :mod:`exdbsql.session.locking.coordination` implements."""
 
 from collections.abc import Iterator
 from itertools import product
@@ -7,17 +7,10 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.library.text_hash import hash_text, hash_text_extended
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, SMALLINT, TEXT, TIMESTAMPTZ, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType
 
 VOID: Final = TEXT
 """A function without a result returns an empty string."""
-
-LOCK_COLUMNS: Final = (
-    *(("locktype", TEXT), ("database", BIGINT), ("relation", BIGINT), ("page", INTEGER), ("tuple", SMALLINT)),
-    *(("virtualxid", TEXT), ("transactionid", BIGINT), ("classid", BIGINT), ("objid", BIGINT), ("objsubid", SMALLINT)),
-    *(("virtualtransaction", TEXT), ("pid", INTEGER), ("mode", TEXT), ("granted", BOOLEAN), ("fastpath", BOOLEAN)),
-    ("waitstart", TIMESTAMPTZ),
-)
 
 
 def _function(name: str, args: tuple[SqlType, ...], result: SqlType, *call: object, **more: Any) -> Function:
@@ -48,7 +41,6 @@ def _functions() -> Iterator[Function]:
     yield Function(
         "hashtextextended", (TEXT, BIGINT), BIGINT, "hash_64({0}, {1})", names=(("hash_64", hash_text_extended),)
     )
-    yield _function("pg_lock_status", (), TEXT, "lock_status", rows=LOCK_COLUMNS, nullable=True)
     yield _function("pg_notify", (TEXT, TEXT), VOID, "notify", strict=False)
     yield _function("pg_listening_channels", (), TEXT, "listening_channels", rows=(("pg_listening_channels", TEXT),))
 

@@ -18,6 +18,7 @@ from exdbsql.schema.types.sql_types import (
     JSON,
     NAME,
     OID,
+    SMALLINT,
     TEXT,
     TIMESTAMPTZ,
     SqlType,
@@ -36,6 +37,11 @@ _ACTIVITY: Final = _columns(
     *(("usename application_name", TEXT), ("client_addr", INET), ("client_hostname", TEXT), ("client_port", INTEGER)),
     *(("backend_start xact_start query_start state_change", TIMESTAMPTZ), ("wait_event_type wait_event state", TEXT)),
     *(("backend_xid backend_xmin query_id", BIGINT), ("query backend_type", TEXT)),
+)
+_LOCKS: Final = _columns(
+    *(("locktype", TEXT), ("database relation", BIGINT), ("page", INTEGER), ("tuple", SMALLINT), ("virtualxid", TEXT)),
+    *(("transactionid classid objid", BIGINT), ("objsubid", SMALLINT), ("virtualtransaction", TEXT), ("pid", INTEGER)),
+    *(("mode", TEXT), ("granted fastpath", BOOLEAN), ("waitstart", TIMESTAMPTZ)),
 )
 _PLANNING: Final = _columns(
     ("plans", BIGINT), ("total_plan_time min_plan_time max_plan_time mean_plan_time stddev_plan_time", DOUBLE)
@@ -125,6 +131,7 @@ FUNCTIONS: Final = [
     _function("pg_cursor", (), _CURSORS, "statement_views.cursors"),
     _function("pg_export_snapshot", (), TEXT, "snapshots.export", volatility="volatile"),
     _function("pg_isolation_test_session_is_blocked", (INTEGER, array_of(INTEGER)), BOOLEAN, "is_blocked_by"),
+    _function("pg_lock_status", (), _LOCKS, "locks"),
     _function("pg_postmaster_start_time", (), TIMESTAMPTZ, "views.start_time"),
     _function("pg_prepared_statement", (), _PREPARED, "statement_views.prepared"),
     _function("pg_stat_clear_snapshot", (), TEXT, "views.clear_snapshot"),

@@ -30,7 +30,6 @@ from exdbsql.session.locking.lock_owner import POLL_S, Wanted
 from exdbsql.session.locking.locks import SessionLocks
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.owner import SessionOwner
-from exdbsql.session.system.lock_status import lock_status
 from exdbsql.session.transactions.notifications import SessionNotifications
 
 log = logging.getLogger("exdbsql.service")
@@ -352,10 +351,6 @@ class SessionCoordination(SessionLocks):
                     sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
                     hint="Roll back, and take the locks again.",
                 )
-
-    def lock_status(self) -> list[tuple[Any, ...]]:
-        """The rows of ``pg_locks``."""
-        return lock_status(self.database)
 
     # Notifications
 

@@ -1,4 +1,4 @@
 """The system views and SQL functions that show or change the state of sessions.
 
-This package may import what `session` may import.
+This package may import all of `session`, and no other module of `session` may import it.
 """

@@ -1,14 +1,10 @@
 """Implements ``pg_stat_activity`` and the functions that identify, cancel and terminate the sessions of one node."""
 
-import itertools
 import logging
-import os
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from datetime import UTC, datetime
-from math import inf
-from threading import Thread
 from time import monotonic, perf_counter, sleep, time
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.common.interface import FAILED, OPEN
 from exdbsql.engine.query.catalog.oids import database_oid
@@ -16,19 +12,13 @@ from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import DataError, Error, OperationalError
-from exdbsql.session.system.lock_status import blocking_pids, lock_type
+from exdbsql.session.session import Session, SessionRegistry
+from exdbsql.session.system.lock_status import blocking_pids, lock_status, lock_type
 from exdbsql.session.system.segment_functions import SegmentFunctions
 from exdbsql.session.system.statement_views import StatementViews
 from exdbsql.session.system.statistics_views import StatisticsViews
-from exdbsql.session.transactions.shared_snapshots import SessionSnapshots
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql.service")
-
-_pids: Final = itertools.count(os.getpid() << 12)
-"""The offset makes it unlikely that the sessions of two nodes share an ID."""
 
 _QUERY_LENGTH: Final = 1023
 _IDLE_STATES: Final = {OPEN: "idle in transaction", FAILED: "idle in transaction (aborted)"}
@@ -36,56 +26,27 @@ _CLOCK_STEP_S: Final = 0.1
 
 
 class Activity:
-    """A session's identity, and its view of the other sessions."""
+    """One session's view of itself and of the other sessions. SQL functions call its methods and those of its parts."""
 
-    def __init__(self, session: "Session", sessions: Callable[[], list["Session"]]) -> None:
-        self.pid = next(_pids) % (2**31 - 1) + 1
-        self.started = datetime.now(UTC)
+    def __init__(self, session: Session, database: SessionRegistry) -> None:
         self._clock_offset = time() - perf_counter()
-        self._session = session
-        self._sessions = sessions
-        self._database = session.coordination.database
-        self.views = StatisticsViews(session, self._database)
+        self._session, self._database, self._sessions = session, database, database.sessions
+        self.views = StatisticsViews(session, database)
         self.statement_views = StatementViews(session)
-        self.snapshots = SessionSnapshots(session, sessions)
-        self.segments = SegmentFunctions(session, self._database)
-        self._client: tuple[str | None, int | None] = None, None
-        self._disconnect: Callable[[Error], None] | None = None
-        self._cancel: Callable[[], None] | None = None
-        session.coordination.end_session = self.end
-
-    def end(self, error: Error) -> None:
-        """End the session without waiting, from any thread. A remote client receives the error."""
-        if self._disconnect is not None:
-            self._disconnect(error)
-        else:
-            Thread(target=self._session.end, args=(inf,), name="exdbsql end session", daemon=True).start()
-            self._session.begin_shutdown()
-            self._session.cancel()
-
-    def serve(self, peer: object, disconnect: Callable[[Error], None], cancel: Callable[[], None]) -> None:
-        """Register the client's socket address, and thread-safe functions that end its connection and its request."""
-        self._client = (peer[0].partition("%")[0], peer[1]) if isinstance(peer, tuple) else (None, -1)
-        self._disconnect, self._cancel = disconnect, cancel
-        self._session.timer.time_all()
-
-    @property
-    def state(self) -> str:
-        """One of "active", "waiting", "idle" and "idle in transaction"."""
-        session = self._session
-        if session.coordination.awaited is not None:  # LOCK TABLE waits while `is_running` is false
-            return "waiting"
-        if session.is_running or session.copying is not None:
-            return "active"
-        return "idle in transaction" if session.block.is_open else "idle"
+        self.snapshots = session.snapshots
+        self.segments = SegmentFunctions(session, database)
 
     def backend_pid(self) -> int:
         """``pg_backend_pid``."""
-        return self.pid
+        return self._session.pid
 
     def current_query(self) -> str:
         """The client's statement, also within a routine."""
         return self._session.last_query
+
+    def locks(self) -> list[dict[str, object]]:
+        """The rows of ``pg_locks``, by column name."""
+        return lock_status(self._database)
 
     def blocking_pids(self, pid: int) -> list[int]:
         """``pg_blocking_pids``."""
@@ -100,21 +61,21 @@ class Activity:
         offset = time() - perf_counter()
         if abs(offset - self._clock_offset) > _CLOCK_STEP_S:  # otherwise repeated queries show equal times
             self._clock_offset = offset
-        return [self._describe(other) for other in sorted(self._sessions(), key=lambda other: other.activity.pid)]
+        return [self._describe(other) for other in sorted(self._sessions(), key=lambda other: other.pid)]
 
-    def _describe(self, other: "Session") -> dict[str, object]:
+    def _describe(self, other: Session) -> dict[str, object]:
         access, login = self._session.dictionary.access, other.login_name
         public: dict[str, object] = {
             "datid": database_oid(other.path.database),
             "datname": other.database_name,
-            "pid": other.activity.pid,
+            "pid": other.pid,
             "usesysid": access.roles[login].id if login in access.roles else None,
             "usename": login or None,
             "application_name": other.settings.get("application_name"),
         }
         if not access.is_member(self._session.block.given_values.current_user, login, inherited=True):
             return public | {"query": HIDDEN}
-        is_active = other is self._session or other.activity.state in ("active", "waiting")
+        is_active = other is self._session or other.state in ("active", "waiting")
         awaited, query, started = other.coordination.awaited, other.last_query, other.timer.started
         if not is_active:
             public |= {"wait_event_type": "Client", "wait_event": "ClientRead"}
@@ -122,13 +83,15 @@ class Activity:
             public |= {"wait_event_type": "Lock", "wait_event": lock_type(awaited[0].space)}
         changed = started if is_active or not started else max(started, other.timer.ended)
         in_transaction = is_active or other.block.is_open
+        if other.client is not None:
+            peer = other.client.peer
+            address, port = (peer[0].partition("%")[0], peer[1]) if isinstance(peer, tuple) else (None, -1)
+            public |= {"client_addr": address, "client_port": port}
         return public | {
-            "client_addr": other.activity._client[0],
-            "client_port": other.activity._client[1],
-            "backend_start": other.activity.started,
+            "backend_start": other.started,
             "xact_start": self._wall_time(other.block.started or started) if in_transaction else None,
             "query_start": self._wall_time(started),
-            "state_change": self._wall_time(changed) if query else other.activity.started,
+            "state_change": self._wall_time(changed) if query else other.started,
             "state": "active" if is_active else _IDLE_STATES.get(other.transaction_state, "idle"),
             "query_id": normalize(str(query))[0] if is_active else None,
             "query": without_secrets(query, _QUERY_LENGTH),
@@ -142,7 +105,7 @@ class Activity:
         """Cancel a session's statement. Return whether the session exists."""
         other = self._target(pid, "cancel a statement")
         if other is not None:
-            (other.activity._cancel or other.cancel)()
+            (other.client or other).cancel()
         return other is not None
 
     def terminate(self, pid: int, timeout_ms: int = 0) -> bool:
@@ -153,23 +116,23 @@ class Activity:
         if other is None:
             return False
         log.warning("role %r terminates session %d", self._session.settings.current_user, pid)
-        other.activity.end(_terminated())
+        other.terminate(_terminated())
         if other is self._session:
             raise _terminated()
         return not timeout_ms or self._await_end(other, timeout_ms)
 
-    def _await_end(self, other: "Session", timeout_ms: int) -> bool:
+    def _await_end(self, other: Session, timeout_ms: int) -> bool:
         deadline = monotonic() + timeout_ms / 1000
         with blocking():
             while other in self._sessions():
                 if monotonic() >= deadline:
-                    self._session.notice(f"WARNING: session {other.activity.pid} did not end within {timeout_ms} ms")
+                    self._session.notice(f"WARNING: session {other.pid} did not end within {timeout_ms} ms")
                     return False
                 sleep(0.005)
         return True
 
-    def _target(self, pid: int, action: str) -> "Session | None":
-        other = next((other for other in self._sessions() if other.activity.pid == pid), None)
+    def _target(self, pid: int, action: str) -> Session | None:
+        other = next((other for other in self._sessions() if other.pid == pid), None)
         if other is None:
             self._session.notice(f"WARNING: PID {pid} is not a session of this node")
         else:

@@ -1,13 +1,12 @@
 """Implements ``pg_locks`` and ``pg_blocking_pids`` for the sessions of one node."""
 
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Final
 
 from exdbsql.cluster.locks.table import ALL, LockInfo, LockRequest, Space
 from exdbsql.engine.query.catalog.oids import class_oid, database_oid
-from exdbsql.engine.query.functions.coordination_functions import LOCK_COLUMNS
 from exdbsql.schema.base import lock_modes as modes
-from exdbsql.session.owner import SessionOwner
+from exdbsql.session.session import SessionRegistry
 
 _ROW_MODES: Final = {modes.KEY_SHARE: "AccessShareLock", modes.SHARED: "ShareLock", modes.PROBE: "ShareLock"}
 
@@ -19,7 +18,7 @@ def lock_type(space: Space) -> str:
     return "object" if space == modes.CATALOG else str(space[0])
 
 
-def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
+def lock_status(database: SessionRegistry) -> list[dict[str, object]]:
     """One row for each held or awaited lock.
 
     The row locks of a session appear once per table and mode. An awaited row appears separately, with a number in
@@ -40,14 +39,14 @@ def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
             page := pages.get((lock.space, ALL if lock.space in whole else lock.key))
         ) is not None or lock.key is not ALL:
             distinct[lock._replace(key=page)] = None
-    rows = []
+    rows = {}
     for lock in distinct:
         session = sessions[lock.owner]
         awaited = None if lock.granted else session.coordination.awaited
         row: dict[str, object] = {
             "locktype": lock_type(lock.space),
             "database": database_oid(session.coordination.database_name),
-            "pid": session.activity.pid,
+            "pid": session.pid,
             "mode": modes.NAMES.get(lock.mode, "ShareLock" if lock.mode == modes.AWAIT_WRITERS else "ExclusiveLock"),
             "granted": lock.granted,
             "fastpath": False,
@@ -63,14 +62,14 @@ def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
         if isinstance(table_id, int):
             relation = database.engine.tables_by_id.get(table_id) or database.engine.dictionary.sequence_by_id(table_id)
             row["relation"] = None if relation is None else class_oid(relation.name)
-        rows.append(tuple(row.get(name) for name, _ in LOCK_COLUMNS))
-    return list(dict.fromkeys(rows))
+        rows[tuple(row.items())] = row
+    return list(rows.values())
 
 
-def blocking_pids(database: SessionOwner, pid: int) -> list[int]:
+def blocking_pids(database: SessionRegistry, pid: int) -> list[int]:
     """The sessions that hold a lock that conflicts with a session's request, or wait for one ahead of it."""
     sessions = database.sessions()
-    awaited = next((session.coordination.awaited for session in sessions if session.activity.pid == pid), None)
+    awaited = next((session.coordination.awaited for session in sessions if session.pid == pid), None)
     if awaited is None:
         return []
     request, is_behind = awaited[0], False
@@ -86,7 +85,7 @@ def blocking_pids(database: SessionOwner, pid: int) -> list[int]:
             and (lock.key is ALL or ALL in request.keys or _has_key(request, lock))
         ):
             owners.add(lock.owner)
-    return sorted(session.activity.pid for session in sessions if session.coordination.owner in owners)
+    return sorted(session.pid for session in sessions if session.coordination.owner in owners)
 
 
 def _has_key(request: LockRequest, lock: LockInfo) -> bool:

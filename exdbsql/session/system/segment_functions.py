@@ -6,7 +6,7 @@ They are not a public interface. Keys, vectors and rows travel as bytea in the e
 import json
 from collections.abc import Callable, Iterator, Sequence
 from itertools import compress
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.common.pages import pack_columns, unpack_page
 from exdbsql.engine.mvcc.table import TableStore
@@ -25,9 +25,7 @@ from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types import codec
 from exdbsql.session.owner import SessionOwner
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
+from exdbsql.session.session import Session
 
 _PAGE_ROWS: Final = 1000
 
@@ -35,7 +33,7 @@ _PAGE_ROWS: Final = 1000
 class SegmentFunctions:
     """One session's access to the rows of its node. The functions see the newest commits, not the transaction."""
 
-    def __init__(self, session: "Session", database: SessionOwner) -> None:
+    def __init__(self, session: Session, database: SessionOwner) -> None:
         self._session = session
         self._database = database
 

@@ -3,17 +3,15 @@
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, SETTINGS, shown_name
 from exdbsql.commands.configuration.setting_types import number_text
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.engine.query.functions.preset_settings import SETTINGS as PRESET
 from exdbsql.schema.base.preemption import blocking
-
-if TYPE_CHECKING:
-    from exdbsql.session.system.activity import Activity
-    from exdbsql.session.transactions.transaction_block import TransactionBlock
+from exdbsql.session.system.activity import Activity
+from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 T = TypeVar("T")
 
@@ -23,7 +21,7 @@ class SettingFunctions:
 
     __slots__ = ("_block", "_settings", "activity")
 
-    def __init__(self, settings: Settings, block: "TransactionBlock", activity: "Activity | None" = None) -> None:
+    def __init__(self, settings: Settings, block: TransactionBlock, activity: Activity | None = None) -> None:
         self.activity = activity
         self._settings = settings
         self._block = block

@@ -1,31 +1,23 @@
 """The rows of ``pg_cursors`` and ``pg_prepared_statements``, by column name."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from exdbsql.commands.declared_cursors import OpenCursor
 from exdbsql.common.result import Shape
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
+from exdbsql.session.session import Session
 
 
 class StatementViews:
-    """One session's list of its open cursors and prepared statements.
+    """One session's list of its open cursors and prepared statements."""
 
-    Attributes:
-        unnamed_portal: returns the statement of the protocol's unnamed portal, if there is one.
-    """
-
-    def __init__(self, session: "Session") -> None:
+    def __init__(self, session: Session) -> None:
         self._session = session
-        self.unnamed_portal: Callable[[], str | None] = lambda: None
 
     def cursors(self) -> Iterator[dict[str, object]]:
         """``pg_cursors``."""
         cursors = dict(self._session.block.cursors)
-        if (text := self.unnamed_portal()) is not None:
+        if (text := self._session.unnamed_portal()) is not None:
             cursors[""] = OpenCursor(text, Shape(""))
         for name, cursor in cursors.items():
             yield {

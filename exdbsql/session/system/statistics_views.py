@@ -4,17 +4,13 @@ import json
 from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.catalog.oids import class_oid, database_oid
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
 from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.session.owner import SessionOwner
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
+from exdbsql.session.session import Session, SessionRegistry
 
 Rows = Iterator[dict[str, object]]
 
@@ -22,7 +18,7 @@ Rows = Iterator[dict[str, object]]
 class StatisticsViews:
     """One session's access to the statistics of its node."""
 
-    def __init__(self, session: "Session", database: SessionOwner) -> None:
+    def __init__(self, session: Session, database: SessionRegistry) -> None:
         self._session = session
         self._database = database
         self._statistics = database.statistics
@@ -42,9 +38,7 @@ class StatisticsViews:
             transaction = other.coordination.defining
             progress = transaction and transaction.builds and transaction.builds.progress
             if progress and access.is_member(self._user, other.login_name, inherited=True):
-                yield dict(
-                    zip(("pid", "phase", "rows_done", "rows_total"), (other.activity.pid, *progress), strict=True)
-                )
+                yield dict(zip(("pid", "phase", "rows_done", "rows_total"), (other.pid, *progress), strict=True))
 
     def start_time(self) -> datetime:
         """When the database was opened."""

@@ -25,7 +25,7 @@ def log_in():
 
 
 def activity(observer, other):
-    return observer.run(f"SELECT usename, query FROM pg_stat_activity WHERE pid = {other.activity.pid}")[1][0]
+    return observer.run(f"SELECT usename, query FROM pg_stat_activity WHERE pid = {other.pid}")[1][0]
 
 
 def test_activity_hides_passwords(log_in):
@@ -40,7 +40,7 @@ def test_a_session_belongs_to_its_login_role(log_in):
     admin.run("SET SESSION AUTHORIZATION ann")
     assert activity(ann, admin) == ("exdb", "<insufficient privilege>")
     with pytest.raises(ProgrammingError, match="permission denied"):
-        ann.run(f"SELECT pg_cancel_backend({admin.activity.pid})")
+        ann.run(f"SELECT pg_cancel_backend({admin.pid})")
 
 
 def test_activity_lists_the_session_of_a_dropped_role(log_in):
