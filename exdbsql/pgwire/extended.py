@@ -10,7 +10,7 @@ from exdbsql.pgwire import backend, frontend
 from exdbsql.pgwire.implicit_blocks import ENDS_TRANSACTION
 from exdbsql.pgwire.output import Output, remember
 from exdbsql.pgwire.portals import BoundCursor, Portal, portal_of
-from exdbsql.pgwire.statements import DESCRIBED_LATE, NamedStatement, ParsedStatement, Statement, from_sql
+from exdbsql.pgwire.statements import DESCRIBED_LATE, NO_ROWS, NamedStatement, ParsedStatement, Statement, from_sql
 from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
@@ -198,7 +198,7 @@ class ExtendedProtocol:
     def _shape(self, statement: Statement) -> Shape:
         if statement.word in DESCRIBED_LATE:
             return self._executor.offload_statement(partial(statement.shape, self._session))
-        return statement.shape(self._session)
+        return NO_ROWS if statement.plan is None else statement.plan.shape
 
     def _check_runs_after_error(self, statement: Statement) -> None:
         if statement.text and statement.word not in ENDS_TRANSACTION:

@@ -4,7 +4,6 @@ Texts stay bytes, because an earlier message of a pipeline may change the client
 """
 
 import struct
-from collections.abc import Iterator
 from typing import Final
 
 from exdbsql.common.binary_values import INT32, read_fields
@@ -16,6 +15,8 @@ KINDS: Final = frozenset(b"QPBDECHSFXdcf")
 RUN: Final = 256
 """The type that stands for the messages with which drivers end a request: Describe of the unnamed portal, which is
 optional, its Execute without a row limit, and Sync. The body is that Describe message, or empty."""
+INVALID: Final = 257
+"""The type that stands for an invalid header. The body is that header, and no message follows."""
 _EXECUTE_AND_SYNC: Final = b"E\0\0\0\x09\0\0\0\0\0S\0\0\0\4"
 CANCEL_REQUEST, SSL_REQUEST, GSS_REQUEST = (1234 << 16 | code for code in (5678, 5679, 5680))
 STARTUP_LIMIT: Final = 10_000
@@ -78,43 +79,44 @@ class MessageReader:
         self._buffer = bytearray()
         self._needed = 0
 
-    def feed(self, data: bytes) -> Iterator[tuple[int, bytes, int]]:
-        """For each message that `data` completes, yield its type, its body, and the type of the next message.
+    def feed(self, data: bytes) -> list[tuple[int, bytes, int]]:
+        """For each message that `data` completes, return its type, its body, and the type of the next message.
 
         The last is 0 if nothing of that message has arrived. Only the end of `data` can become a `RUN`.
         """
         if self._buffer:
             self._buffer += data
             if len(self._buffer) < self._needed:
-                return
+                return []
             data, self._needed = bytes(self._buffer), 0
             self._buffer.clear()
+        messages: list[tuple[int, bytes, int]] = []
         at, size = 0, len(data)
         while size - at >= 5:
             kind, length = _read_header(data, at)
             if not (4 <= length <= self._limit and kind in _WITH_BODY) and not (length == 4 and kind in KINDS):
-                raise self._invalid_header(kind, length)
+                return [*messages, (INVALID, data[at : at + 5], 0)]
             end = at + 1 + length
             if end == size:
-                yield kind, data[at + 5 :], 0
-                return
+                return [*messages, (kind, data[at + 5 :], 0)]
             if end > size:
                 self._needed = 1 + length
                 break
             if size - end <= _LONGEST_RUN and (run := _RUNS.get(data[end:])):
-                yield kind, data[at + 5 : end], RUN
-                yield run
-                return
-            yield kind, data[at + 5 : end], data[end]
+                return [*messages, (kind, data[at + 5 : end], RUN), run]
+            messages.append((kind, data[at + 5 : end], data[end]))
             at = end
         self._buffer += data[at:]
+        return messages
 
-    def _invalid_header(self, kind: int, length: int) -> MalformedMessage:
+    def refuse(self, header: bytes, following: int) -> None:
+        """Raise the error of an `INVALID` message."""
+        kind, length = _read_header(header)
         if kind not in KINDS:
-            return MalformedMessage(f"invalid frontend message type {kind}")
+            raise MalformedMessage(f"invalid frontend message type {kind}")
         if 4 <= length <= self._limit:
-            return _invalid(kind)
-        return MalformedMessage(f"invalid message length {length}: the limit (max_frame_size) is {self._limit}")
+            raise _invalid(kind)
+        raise MalformedMessage(f"invalid message length {length}: the limit (max_frame_size) is {self._limit}")
 
 
 def _invalid(kind: int) -> MalformedMessage:

@@ -48,7 +48,8 @@ class MessageHandler:
         extended = self._extended = ExtendedProtocol(executor, output)
         self._rest_of_query: list[Statement] | None = None
         """Within a Query, the statements that have not begun, the last one first."""
-        ignored: Steps = dict.fromkeys(frontend.KINDS, _ignore) | {TERMINATE: self._terminate}
+        self._closing: Steps = {TERMINATE: self._terminate, frontend.INVALID: self._reader.refuse}
+        ignored: Steps = dict.fromkeys(frontend.KINDS, _ignore) | self._closing
         self._skipping: Steps = ignored | dict.fromkeys((SYNC, frontend.RUN), self._sync)
         self._normal: Steps = self._skipping | {
             QUERY: self._query,
@@ -65,21 +66,18 @@ class MessageHandler:
 
     def reply(self, data: bytes) -> bytes:
         """Execute the messages that `data` completes. Return the output that is due and has not been sent."""
-        output, kind = self._output, 0
+        output = self._output
         commit_ids.current.set(None)
         self.session.consistency.is_ahead = False
-        try:
-            for kind, body, following in self._reader.feed(data):
-                try:
-                    if output.must_flush or len(output.buffer) >= BUFFERED_BYTES:
-                        output.flush()
-                    self._steps[kind](body, following)
-                except Exception as problem:  # noqa: BLE001 - an internal error must not end the connection
-                    self._fail(problem, kind)
-                if self.has_ended:
-                    break
-        except MalformedMessage as problem:
-            self._fail(problem, kind)
+        for kind, body, following in self._reader.feed(data):
+            try:
+                if output.must_flush or len(output.buffer) >= BUFFERED_BYTES:
+                    output.flush()
+                self._steps[kind](body, following)
+            except Exception as problem:  # noqa: BLE001 - an internal error must not end the connection
+                self._fail(problem, kind)
+            if self.has_ended:
+                break
         return output.take() if output.must_flush or len(output.buffer) >= BUFFERED_BYTES else b""
 
     def outlives_client(self, data: bytes) -> bool:
@@ -153,22 +151,15 @@ class MessageHandler:
         self._sync()
 
     def _execute(self, body: bytes, following: int) -> None:
-        extended = self._extended
         name, limit = frontend.execute(body)
-        portal = (not name and extended.portal) or extended.named_portal(name)
-        portal.limit = limit
-        self._run_portal(portal, name, following == SYNC)
+        self._run(b"", following, name, limit, syncs=False)
 
-    def _run(self, describe: bytes, following: int) -> None:
-        portal = self._extended.portal or self._extended.named_portal(b"")
+    def _run(self, describe: bytes, following: int, name: bytes = b"", limit: int = 0, syncs: bool = True) -> None:
+        """Execute a portal, between an optional Describe and an optional Sync. The defaults are those of `RUN`."""
+        portal = (not name and self._extended.portal) or self._extended.named_portal(name)
         if describe:
             self._extended.describe_portal(portal)
-        portal.limit = 0
-        self._run_portal(portal, b"", True)
-        if self._steps is self._normal:  # COPY FROM ignores the Sync
-            self._sync()
-
-    def _run_portal(self, portal: Portal, name: bytes, is_last: bool) -> None:
+        portal.limit, is_last = limit, syncs or following == SYNC
         word = portal.statement.word
         if portal.answer is not None:
             self.session.block.check_not_failed()
@@ -184,6 +175,8 @@ class MessageHandler:
             self._execution.start(portal, is_last)
             if word in ENDS_TRANSACTION:
                 self._extended.portal = None
+        if syncs and self._steps is self._normal:  # COPY FROM ignores the Sync
+            self._sync()
 
     def _sync(self, body: bytes = b"", following: int = 0) -> None:
         session, output = self.session, self._output
@@ -222,12 +215,11 @@ class MessageHandler:
         if self._copying.incoming is None:
             return False
         self._steps = {kind: partial(_refuse_during_copy, kind) for kind in frontend.KINDS}
-        self._steps |= {
+        self._steps |= self._closing | {
             frontend.COPY_DATA: self._copy_data,
             frontend.COPY_DONE: self._copy_done,
             frontend.COPY_FAIL: self._copy_fail,
             frontend.RUN: partial(_refuse_during_copy, frontend.EXECUTE),
-            TERMINATE: self._terminate,
             SYNC: _ignore,
             FLUSH: _ignore,
         }

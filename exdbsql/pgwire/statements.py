@@ -45,7 +45,7 @@ _UNSPECIFIED: Final = (0, 705)
 _VOID: Final = 2278
 _NULL_LENGTH: Final = 2**32 - 1
 _read_length: Final = Struct("!I").unpack_from
-_NO_ROWS: Final = Shape("")
+NO_ROWS: Final = Shape("")
 
 
 class PlanOutline:
@@ -90,7 +90,7 @@ class Statement:
         if self.plan is not None:
             return self.plan.shape
         if self.word not in DESCRIBED_LATE:
-            return _NO_ROWS
+            return NO_ROWS
         match parse_control(self.text):
             case Show():
                 return session.run(self.text)[0]
@@ -100,7 +100,7 @@ class Statement:
                 return from_sql(session, session.prepared[name]).shape(session)
             case Exchange():
                 return exchange_answer(self.word, ExchangeReport({}))[0]
-        return _NO_ROWS
+        return NO_ROWS
 
 
 def statements_of(sql: str) -> list[Statement]:
@@ -284,7 +284,9 @@ def _decoder(kind: SqlType, is_binary: bool, encoding: str) -> Decoder:
         return lambda data: decode_text(data, encoding)
     if not is_binary and kind.is_integer:
         safe = 4 if kind.name == "smallint" else 9  # digits that are always in range
-        return lambda data: int(data) if len(data) <= safe and data.isdigit() else parse(decode_text(data, encoding))
+        return lambda data: (
+            int(data) if len(data) <= safe and data.removeprefix(b"-").isdigit() else parse(decode_text(data, encoding))
+        )
     if not is_binary:
         return lambda data: parse(decode_text(data, encoding))
     decode = binary_codec(kind, encoding).decode
