@@ -355,6 +355,8 @@ def decoded(parts):
     try:
         for part in parts:
             for kind, body, _ in reader.feed(part):
+                if kind == frontend.INVALID:
+                    reader.refuse(body, 0)
                 messages += frames(body + execute() + SYNC if kind == frontend.RUN else message(chr(kind), body))
     except ProtocolError as error:
         messages.append(error.message)
