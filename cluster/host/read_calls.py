@@ -33,7 +33,7 @@ class ReadCalls:
         def confirm(request: Request) -> None:
             ready_loop = listener.runtime.ready_loop
             ready_loop.reads.begin(request.settle, by_lease=by_lease)
-            if ready_loop.replica.has_ready():
+            if ready_loop.replica.has_ready:
                 ready_loop.schedule_run()  # the requests of one turn share a message
 
         request = Request(confirm)

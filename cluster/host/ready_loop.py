@@ -187,16 +187,16 @@ class ReadyLoop:
             if request_queue.commands:
                 self._open_commands()
             for request in requests:
-                if replica.has_ready():
+                if replica.has_ready:
                     self.run()
                 carry_out(request)
             while not self.ended:
-                if replica.has_ready():
+                if replica.has_ready:
                     self.run()
                 self.flush_locks()
                 if request_queue.expecting:
                     self._open_commands()
-                if not (replica.has_ready() or (replica.owes_news() and self._tell_in_time())):
+                if not (replica.has_ready or (replica.owes_news() and self._tell_in_time())):
                     break
         finally:
             self._at_work = False
@@ -217,7 +217,7 @@ class ReadyLoop:
 
     def run(self) -> None:
         """Process the replica's output now."""
-        while not self.ended and self.replica.has_ready():
+        while not self.ended and self.replica.has_ready:
             try:
                 self._carry_out(self.replica.ready())
             except Exception as error:  # noqa: BLE001  it ends the node, and is told

@@ -70,7 +70,7 @@ def _configuration(params: ClusterParams) -> Configuration:
 
 
 def _snapshot(backup: BackupFile) -> Iterator[bytes]:
-    """What :meth:`~exdbsql.cluster.replica.replica.Replica.pieces` gives for a cluster without history."""
+    """What :meth:`~exdbsql.cluster.replica.applier.Applier.pieces` gives for a cluster without history."""
     agreements = Agreements()
     agreements.feature_level = SUPPORTED_LEVEL  # the definitions and values may need it
     yield msgpack.packb([Deduplicator().to_wire(), agreements.to_wire(), _TERM])

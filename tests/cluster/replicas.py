@@ -125,7 +125,7 @@ class Cluster:
             for node_id, replica in list(self.nodes.items()):
                 if self.until is not None and self.until():
                     return
-                if not replica.has_ready():
+                if not replica.has_ready:
                     continue
                 busy = True
                 ready = replica.ready()

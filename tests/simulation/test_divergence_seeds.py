@@ -12,8 +12,8 @@ from exdbsql.cluster.core.phases import HALTED, IN_CLUSTER
 from exdbsql.cluster.core.ready import OutcomesDiffer
 from exdbsql.cluster.features import OUTCOME_HASHES
 from exdbsql.cluster.replica import outcomes
+from exdbsql.cluster.replica.applier import Applier
 from exdbsql.cluster.replica.outcomes import OutcomeCheck
-from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.state_machine import Reservation
 
 SEEDS = [
@@ -80,14 +80,16 @@ def test_no_fault_causes_an_alarm(seeds, monkeypatch):
     monkeypatch.setattr(outcomes, "DISPUTE_MS", 0)
     monkeypatch.setattr(outcomes, "KEPT_CHANGES", 3)
     worlds = [run_seed(seed, kind=Returns if seed % 3 else Hashes, disks=seed % 2 == 1) for seed in seeds]
-    assert any(node.replica._check.hash.value for world in worlds for node in world.nodes)
+    assert any(node.replica.applier.check.hash.value for world in worlds for node in world.nodes)
 
 
 @pytest.mark.parametrize(
     "bug",
     [
         (OutcomeCheck, "restore", lambda check, index, value: None),
-        pytest.param((Replica, "_has_hash", lambda replica: replica.feature_level > 0), marks=pytest.mark.soak),
+        pytest.param(
+            (Applier, "has_hash", lambda applier: applier.agreements.feature_level > 0), marks=pytest.mark.soak
+        ),
     ],
     ids=["snapshot-without-hash", "hash-of-skipped-entries"],
 )

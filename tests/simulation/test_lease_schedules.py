@@ -171,12 +171,12 @@ def test_a_read_behind_an_uncommitted_entry_needs_no_turn_before_the_commit():
     cluster.collect(0)
     cluster.settle()
     reader.begin_read("waits", cluster.now)
-    assert not reader.has_ready() and not reads.finished
+    assert not reader.has_ready and not reads.finished
     cluster.wait(2 * LEASE_MS)
     assert reads.finished == ["waits"]
     for now in (cluster.now, None):
         reader.begin_read("needs a turn", now)
-        assert reader.has_ready()
+        assert reader.has_ready
         cluster.collect(1)
 
 

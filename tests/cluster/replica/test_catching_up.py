@@ -153,7 +153,7 @@ def test_followers_are_spared_while_a_node_joins() -> None:
     cluster.start(3, members(1, 1, 1, 1))
     cluster.run_exactly_until(lambda: 3 in core.membership.joiners)
     cluster.cut.add(frozenset((leads, 3)))  # it takes its time
-    cluster.run(lambda: not cluster.nodes[leads].has_ready())
+    cluster.run(lambda: not cluster.nodes[leads].has_ready)
     number = cluster.nodes[leads].submit(b"beside")
     cluster._process_ready()
     assert number in cluster.outcomes[leads] and 3 in core.membership.joiners

@@ -57,7 +57,7 @@ def test_a_node_answers_before_it_applies() -> None:
     node.step(leads, message)
     (answer,) = (m for to, m in node.ready().messages if to == leads)
     assert isinstance(answer, AppendReply) and answer.success and answer.match == log.last_index
-    assert lines == [b"first"] and node.has_ready()
+    assert lines == [b"first"] and node.has_ready
     node.ready()
     assert lines == [b"first", b"second"]
 
@@ -297,7 +297,7 @@ def test_a_barrier_withdrawn_without_a_quorum_is_left_once_there_is_one() -> Non
     cluster.cut.clear()
     for other in (1, 2):
         cluster._connect(0, other)
-    cluster.run(lambda: not any(r._agreements.inside for r in cluster.nodes.values()))
+    cluster.run(lambda: not any(r.applier.agreements.inside for r in cluster.nodes.values()))
 
 
 def test_an_exit_from_a_barrier_may_overtake_its_entry() -> None:
@@ -308,7 +308,7 @@ def test_an_exit_from_a_barrier_may_overtake_its_entry() -> None:
     assert settled(cluster, 0, replica.submit_barrier_exit(entered)) is False
     replica._append(0, replica.config.incarnation, (Proposal(kind, entered, 0, data),))
     cluster.run(for_ms=100)
-    assert not replica._agreements.inside
+    assert not replica.applier.agreements.inside
 
 
 def test_a_node_that_started_again_is_not_in_the_barrier() -> None:

@@ -628,7 +628,7 @@ def test_a_scatter_whose_verdict_a_target_has_not_carried_out_when_it_ends(
 
         scattering = threading.Thread(target=scatter)
         scattering.start()
-        log = target.node._runtime.replica._agreements.verdicts
+        log = target.node._runtime.replica.applier.agreements.verdicts
         eventually(lambda: log, "the log has the verdict, and the target knows it")
         before = set(tmp_path.rglob("node-1/*.checkpoint"))
         if is_in_checkpoint:
@@ -676,7 +676,7 @@ def test_a_node_that_leaves_its_cluster_drops_what_a_scatter_has_prepared(
 
         scattering = threading.Thread(target=scatter)
         scattering.start()
-        eventually(lambda: target.node._runtime.replica._agreements.verdicts, "the log has the verdict")
+        eventually(lambda: target.node._runtime.replica.applier.agreements.verdicts, "the log has the verdict")
         if has_begun_anew:
             made.crash(1)
             with monkeypatch.context() as deaf:

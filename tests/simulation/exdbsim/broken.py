@@ -24,7 +24,7 @@ from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 
 def verdict_by_local_state(replica: Replica) -> None:
     """R2: the verdict depends on what else this node has: node 0 forgets some of its rows now and then."""
-    machine = replica._machine
+    machine = replica.applier._machine
     apply = machine.apply
 
     def patched(index: int, origin: Origin, command: bytes) -> object:
@@ -37,12 +37,12 @@ def verdict_by_local_state(replica: Replica) -> None:
 
 def memory_of_own_length(replica: Replica) -> None:
     """R3: each node remembers as much as it likes."""
-    replica._machine.window -= 9 * replica.core.id  # type: ignore[attr-defined]
+    replica.applier._machine.window -= 9 * replica.core.id  # type: ignore[attr-defined]
 
 
 def node_0_certifies_nothing(replica: Replica) -> None:
     """R2 on the real engine: one node lets every write set pass."""
-    machine = replica._machine
+    machine = replica.applier._machine
     if replica.core.id == 0:
         machine.replication.log._engine = _Lenient(machine.engine)  # type: ignore[attr-defined]  # an EngineMachine
 
@@ -63,7 +63,7 @@ class _Lenient:
 
 def takes_rows_of_any_shape(replica: Replica) -> None:
     """R1 and R2: a write set that names the former shape of a table is taken for one of the table as it is now."""
-    machine = replica._machine
+    machine = replica.applier._machine
     machine.replication.log._engine = _Shapeless(machine.engine)  # type: ignore[attr-defined]  # likewise
 
 
@@ -105,7 +105,7 @@ class _Half(QuorumRule):
 
 def no_duplicates_recognised(replica: Replica) -> None:
     """R4: every entry counts as the first of its name."""
-    replica._duplicates.admit = lambda entry: True  # type: ignore[method-assign]
+    replica.applier.duplicates.admit = lambda entry: True  # type: ignore[method-assign]
 
 
 def votes_for_shorter_logs(replica: Replica) -> None:
@@ -129,7 +129,7 @@ def reads_what_it_has(replica: Replica) -> None:
 
     def submit_read_mark() -> int:
         number = submit()
-        replica._settle(replica.core.id, replica.core.incarnation, number, None)
+        replica.applier._settle(replica.core.id, replica.core.incarnation, number, None)
         return number
 
     replica.submit_read_mark = submit_read_mark  # type: ignore[method-assign]  # of this node alone
@@ -448,19 +448,19 @@ def calls_void_what_has_not_come_yet(replica: Replica) -> None:
 
 def stays_in_the_barrier(replica: Replica) -> None:
     """A node that gives up its barrier is told so, and counts as inside for the others."""
-    agreements_of = replica._exit
+    agreements_of = replica.applier._exit
 
     def patched(entry: Entry, number: int, entered: bool) -> None:
-        inside = copy.deepcopy(replica._agreements.inside)
+        inside = copy.deepcopy(replica.applier.agreements.inside)
         agreements_of(entry, number, entered)
-        replica._agreements.inside = inside
+        replica.applier.agreements.inside = inside
 
-    replica._exit = patched  # type: ignore[method-assign]
+    replica.applier._exit = patched  # type: ignore[method-assign]
 
 
 def keeps_dead_lives_in_the_barrier(replica: Replica) -> None:
     """A node that has started again still counts as inside by what its earlier incarnation entered."""
-    replica._agreements.started_again = lambda node_id, incarnation: None  # type: ignore[method-assign]
+    replica.applier.agreements.started_again = lambda node_id, incarnation: None  # type: ignore[method-assign]
 
 
 def takes_any_snapshot(replica: Replica) -> None:
@@ -532,18 +532,22 @@ def asks_to_join_while_being_taken_off(replica: Replica) -> None:
 
 def applies_what_is_fenced_off(replica: Replica) -> None:
     """What an incarnation that is over had on its way is applied when it comes."""
-    apply_command = replica._apply_command
+    apply_command = replica.applier._apply_command
 
     def patched(index: int, entry: Entry) -> None:
-        memory = replica._duplicates
+        memory = replica.applier.duplicates
         name = (entry.node_id, entry.incarnation, entry.number)
-        if memory.is_over(entry.node_id, entry.incarnation) and name not in memory._outcomes and not replica._detached:
-            result = replica._machine.apply(index, Origin(*name), entry.data)
+        if (
+            memory.is_over(entry.node_id, entry.incarnation)
+            and name not in memory._outcomes
+            and not replica.applier.detached
+        ):
+            result = replica.applier._machine.apply(index, Origin(*name), entry.data)
             memory.record(entry, not isinstance(result, Exception))
         else:
             apply_command(index, entry)
 
-    replica._apply_command = patched  # type: ignore[method-assign]
+    replica.applier._apply_command = patched  # type: ignore[method-assign]
 
 
 def fences_off_who_is_absent(replica: Replica) -> None:
@@ -554,7 +558,7 @@ def fences_off_who_is_absent(replica: Replica) -> None:
     def patched(node_id: int) -> None:
         on_disconnected(node_id)
         if core.role == LEADER:
-            before = msgpack.packb(replica._duplicates.newest(node_id))
+            before = msgpack.packb(replica.applier.duplicates.newest(node_id))
             core.append(Entry(core.term, FENCE, node_id, core.random.getrandbits(60), 0, 0, before))
 
     core.leading.on_disconnected = patched  # type: ignore[method-assign]
@@ -562,42 +566,42 @@ def fences_off_who_is_absent(replica: Replica) -> None:
 
 def begins_however_late(replica: Replica) -> None:
     """An incarnation begins when the log says so, whichever it was to come behind: also a dead one, behind the living."""
-    fence = replica._fence
+    fence = replica.applier._fence
 
     def patched(index: int, entry: Entry) -> None:
-        memory = replica._duplicates
+        memory = replica.applier.duplicates
         if entry.incarnation != memory.newest(entry.node_id):
             entry = replace(entry, data=msgpack.packb(memory.newest(entry.node_id)))
         fence(index, entry)
 
-    replica._fence = patched  # type: ignore[method-assign]
+    replica.applier._fence = patched  # type: ignore[method-assign]
 
 
 def loses_fences_in_snapshots(replica: Replica) -> None:
     """A snapshot does not say which incarnations are over: the one before still counts as the newest."""
-    install = replica.install
+    install = replica.applier.install
 
     def patched(pieces: Sequence[bytes], log_index: int) -> None:
         install(pieces, log_index)
-        for node in replica._duplicates._nodes.values():
+        for node in replica.applier.duplicates._nodes.values():
             if node.over:
                 node.newest, node.settled = node.over.popitem()[0], _Settled()
 
-    replica.install = patched  # type: ignore[method-assign]
+    replica.applier.install = patched  # type: ignore[method-assign]
 
 
 def loses_who_is_over_in_snapshots(replica: Replica) -> None:
     """A snapshot says which incarnation is the newest, and not which there were before."""
-    install = replica.install
+    install = replica.applier.install
 
     def patched(pieces: Sequence[bytes], log_index: int) -> None:
         install(pieces, log_index)
-        for node in replica._duplicates._nodes.values():
+        for node in replica.applier.duplicates._nodes.values():
             node.over.clear()
 
-    replica.install = patched  # type: ignore[method-assign]
+    replica.applier.install = patched  # type: ignore[method-assign]
 
 
 def goes_on_when_taken_off(replica: Replica) -> None:
     """A committed list without a node leaves its incarnation as it is."""
-    replica._duplicates.keep = lambda members: None  # type: ignore[method-assign]
+    replica.applier.duplicates.keep = lambda members: None  # type: ignore[method-assign]

@@ -19,7 +19,7 @@ def sends_before_it_saves(replica: Replica) -> None:
             late.append((core.now, save))
         if core.phase == LEFT or not late or late[0][0] == core.now:
             return None
-        replica._dirty = True
+        replica.has_ready = True
         return late.pop(0)[1]
 
     core.persistence.take = patched  # type: ignore[method-assign]
@@ -62,7 +62,7 @@ def checkpoints_without_what_lies_behind(replica: Replica) -> None:
 
 def checkpoints_of_a_later_state(replica: Replica) -> None:
     """The state machine makes the pieces of its snapshot of what it holds when they are written."""
-    machine = replica._machine
+    machine = replica.applier._machine
     snapshot = machine.snapshot
 
     def late() -> Iterator[bytes]:
@@ -73,7 +73,7 @@ def checkpoints_of_a_later_state(replica: Replica) -> None:
 
 def stops_whenever_it_reads_of_a_stop(replica: Replica) -> None:
     """The common stop ends everybody who hears of it, also in a later life."""
-    replica._is_stopped = lambda: bool(replica._agreements.stopped)  # type: ignore[method-assign]
+    replica.applier._is_stopped = lambda: bool(replica.applier.agreements.stopped)  # type: ignore[method-assign]
 
 
 def saves_while_recovering(replica: Replica) -> None:

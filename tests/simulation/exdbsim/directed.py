@@ -110,7 +110,7 @@ class Stage:
                 self.disks[node_id].save(ready.save)
                 node.saved(ready.save)
             self.sent += [(node_id, to, message) for to, message in ready.messages]
-            more = node.has_ready()
+            more = node.has_ready
 
     # ---- what must hold ----
 

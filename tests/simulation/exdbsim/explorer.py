@@ -315,8 +315,8 @@ class Explorer:
         """One turn of a node; what it asks of the others is kept, they hear it when a step says so."""
         replica = state.nodes[node_id]
         sent: list[tuple[int, Message]] = []
-        replica._dirty = True  # the core may have been told something directly
-        while replica.has_ready():
+        replica.has_ready = True  # the core may have been told something directly
+        while replica.has_ready:
             core = replica.core
             if core.role == LEADER and core.term not in state.elected:
                 state.elected[core.term] = (core.incarnation, core.log.entries_from(1)[:-1])

@@ -205,7 +205,7 @@ class LockWorld(World):
             if node.up:
                 self.hosts[node.id].follow()
                 self.hosts[node.id].service.flush()
-                if not node.replica.has_ready():
+                if not node.replica.has_ready:
                     return
 
     def outcome(self, node, number, result):

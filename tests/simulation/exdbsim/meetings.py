@@ -37,16 +37,16 @@ class Meetings:
     def watch(self, node: SimNode) -> None:
         """Look over the replica's shoulder where it lets calls out."""
         replica = node.replica
-        let_out = replica._let_out
+        let_out = replica.applier._let_out
 
         def checked(released: list[Call]) -> None:
             let_out(released)
             cluster, index = replica.core.cluster, replica.core.applied + 1
-            members = replica._members_at(index)
-            if released and not replica._agreements.stopped:
+            members = replica.applier._members_at(index)
+            if released and not replica.applier.agreements.stopped:
                 node.unseen.append(lambda: self.released(node, cluster, index, members, frozenset(released)))
 
-        replica._let_out = checked  # type: ignore[method-assign]
+        replica.applier._let_out = checked  # type: ignore[method-assign]
 
     def released(
         self, node: SimNode, cluster: int, index: int, members: frozenset[int], calls: frozenset[Call]

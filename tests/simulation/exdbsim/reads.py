@@ -136,7 +136,7 @@ class Leases(World):
                 token = self.now, core.cluster, self._newest[core.cluster]
                 self._waiting[node.id].add(token)
                 node.replica.begin_read(token, now_ms)
-                if node.replica.has_ready():
+                if node.replica.has_ready:
                     self.turn(node)
         self.at(self.rng.randrange(1, 30), lambda: self.read(readers))
 

@@ -298,7 +298,7 @@ class World:
 
     def turn(self, node: SimNode) -> None:
         """Do what a host does with a Ready."""
-        while node.up and node.replica.has_ready():
+        while node.up and node.replica.has_ready:
             saved = node.disk.last_index
             ready = node.replica.ready()
             if node.durable:
