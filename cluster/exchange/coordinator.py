@@ -32,7 +32,6 @@ Sending, preparing and applying are tasks (tasks.py). A small exchange completes
 verdicts and failures arrive between their steps. A task that applies a verdict is never cancelled.
 """
 
-import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass
@@ -57,8 +56,6 @@ from exdbsql.schema.errors import (
     ProgrammingError,
     ProtocolError,
 )
-
-log = logging.getLogger("exdbsql.cluster")
 
 SWEEP_EVERY = 100
 """After so many calls of `settle_orphans` deleted rows are looked at."""

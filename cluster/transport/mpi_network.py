@@ -81,7 +81,6 @@ class MpiNetwork:
         """Ranks of other machines that there are connections with."""
         self._active_at = self._look_at = 0.0
         self._complaint = ""
-        self._notifies = False
 
     # ---- what the transport asks ----
 

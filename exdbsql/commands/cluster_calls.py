@@ -16,8 +16,8 @@ from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
+from exdbsql.schema.model.routine_lookup import written_name
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import TableKind
 
@@ -260,12 +260,7 @@ class NodeCalls:
 
 
 def _shown(counts: dict[tuple[str, int, int], int]) -> dict[tuple[str, int, int], int]:
-    return {(_dotted(table), source, target): count for (table, source, target), count in counts.items()}
-
-
-def _dotted(table: str) -> str:
-    _, schema, name = split_name(table)
-    return name if schema == PUBLIC_SCHEMA else f"{schema}.{name}"
+    return {(written_name(table), source, target): count for (table, source, target), count in counts.items()}
 
 
 def _kept_side(on_conflict: str) -> str | None:

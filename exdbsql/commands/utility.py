@@ -19,7 +19,7 @@ from exdbsql.commands.definitions.catalog_update import invalidate_constraints
 from exdbsql.commands.definitions.create_table_as import create_table_as
 from exdbsql.commands.definitions.ddl import execute_ddl
 from exdbsql.commands.definitions.materialized_views import materialize
-from exdbsql.commands.definitions.roles import AccessText, has_effect, parse_access, skips_unknown_role
+from exdbsql.commands.definitions.roles import has_effect, parse_access, skips_unknown_role
 from exdbsql.commands.definitions.skip_notices import skip_notices
 from exdbsql.commands.definitions.truncate import truncate
 from exdbsql.commands.lock_table import lock_tables
@@ -28,6 +28,7 @@ from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
 from exdbsql.commands.show import exchange_answer, show
 from exdbsql.commands.syntax.control import (
+    AccessText,
     Begin,
     Commit,
     Control,

@@ -79,7 +79,7 @@ OPERATIONS: Final[dict[str, tuple[type, ...]]] = {
     "commit": (),
     "rollback": (),
     "dictionary": (),
-    "call": (str, list),  # a method of the connection (CALLS), its arguments
+    "call": (str, list),  # a cluster operation of the connection, and its arguments
     "cancel": (int,),  # request id
     "bye": (),
 }
@@ -88,27 +88,6 @@ OPERATIONS: Final[dict[str, tuple[type, ...]]] = {
 COMMITTING: Final = frozenset({"execute", "executemany", "executenamed", "copydone"})
 """Those that commit where each statement is a transaction of its own."""
 OPERATIONS.update({operation + NAMED: OPERATIONS[operation] for operation in COMMITTING})
-
-CALLS: Final = frozenset(
-    {
-        "barrier",
-        "stop",
-        "attach",
-        "detach",
-        "force_recovery",
-        "remove_node",
-        "set_rank",
-        "info",
-        "active_nodes",
-        "window",
-        "set_window",
-        "scatter",
-        "gather",
-        "transaction_status",
-        "catch_up",
-    }
-)
-"""Methods of a connection that can be asked for over the network. `listen` is not: it belongs to the node's process."""
 
 
 class FrameReader:

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.copy.statement import Copy
-from exdbsql.commands.definitions.roles import AccessText, hide_passwords
+from exdbsql.commands.definitions.roles import hide_passwords
 from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement, StatementCache
-from exdbsql.commands.syntax.control import Control, Truncate
+from exdbsql.commands.syntax.control import AccessText, Control, Truncate
 from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
 from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.mvcc.catalog import Catalog

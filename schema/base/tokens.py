@@ -142,14 +142,18 @@ def tokenize(text: str) -> list[Token]:
     return tokens
 
 
-def closing_token(tokens: Iterable[Token]) -> Token | None:
-    """The parenthesis or bracket that closes the first token."""
+def top_level(tokens: Iterable[Token]) -> Iterator[Token]:
+    """The tokens after which no parenthesis or bracket is open."""
     depth = 0
     for token in tokens:
         depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
         if depth == 0:
-            return token
-    return None
+            yield token
+
+
+def closing_token(tokens: Iterable[Token]) -> Token | None:
+    """The parenthesis or bracket that closes the first token."""
+    return next(top_level(tokens), None)
 
 
 def unfinished_error(text: str, token: Token) -> ProgrammingError:

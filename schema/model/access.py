@@ -66,7 +66,6 @@ class ObjectKey(NamedTuple):
         return self.name.partition(SIGNATURE_SEPARATOR)[0]
 
 
-SCHEMA: Final = ObjectKey("schema", "public")
 DATABASE: Final = ObjectKey("database", "")
 """The default database, whatever its name."""
 

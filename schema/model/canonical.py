@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.base.tokens import Token, TokenKind, closing_token, tokenize, top_level
 
 _OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`?")
 _OPERATOR_MAY_END_IN_SIGN: Final = frozenset("~!@#%^&|`?")
@@ -150,32 +150,12 @@ def _is_sign(tokens: Sequence[Token], i: int) -> bool:
 
 
 def _without_outer_parentheses(tokens: list[Token]) -> list[Token]:
-    while len(tokens) > 2 and tokens[0].is_symbol("(") and _closing(tokens) == len(tokens) - 1:
+    while len(tokens) > 2 and tokens[0].is_symbol("(") and closing_token(tokens) is tokens[-1]:
         inner = tokens[1:-1]
-        if _is_row(inner):
+        if any(token.is_symbol(",") for token in top_level(inner)):  # a row
             break
         tokens = inner
     return tokens
-
-
-def _closing(tokens: Sequence[Token]) -> int:
-    """Place of the parenthesis that closes the first token."""
-    depth = 0
-    for i, token in enumerate(tokens):
-        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
-        if depth == 0:
-            return i
-    return -1
-
-
-def _is_row(tokens: Sequence[Token]) -> bool:
-    """Whether a comma stands outside of all parentheses, so that these tokens are a row."""
-    depth = 0
-    for token in tokens:
-        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
-        if depth == 0 and token.is_symbol(","):
-            return True
-    return False
 
 
 def _with_operators(text: str, tokens: Sequence[Token]) -> Iterator[Token]:
@@ -217,6 +197,6 @@ def called_name(text: str) -> str | None:
     tokens = tokenize(text)
     if len(tokens) < 3 or tokens[0].kind is not TokenKind.WORD or not tokens[1].is_symbol("("):
         return None
-    if tokens[0].is_word("cast", "array", "row", "not", "exists") or _closing(tokens[1:]) != len(tokens) - 2:
+    if tokens[0].is_word("cast", "array", "row", "not", "exists") or closing_token(tokens[1:]) is not tokens[-1]:
         return None
     return tokens[0].value

@@ -87,7 +87,7 @@ def _fits(argument: Argument, given: str) -> bool:
 
 
 def written_name(stored: str) -> str:
-    """A routine's name in messages."""
+    """A name as users write it: with its schema, unless that is public."""
     _, schema, name = split_name(stored)
     return name if schema == PUBLIC_SCHEMA else f"{schema}.{name}"
 

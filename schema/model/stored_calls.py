@@ -9,7 +9,7 @@ from exdbsql.schema.base.identifiers import NOT_A_NAME
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, stored_name
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.base.tokens import scan, top_level
 from exdbsql.schema.errors import Error
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
@@ -61,10 +61,9 @@ def implied_label(text: str, call: Call) -> int | None:
                 return offset + target.value_end
         for table in find_all(tree, nodes.FunctionTable):
             if table.alias is None and offset + table.functions[0].call.start == call.start:
-                tokens, depth = scan(text, offset + table.start), 0
-                for last in tokens:
-                    depth += last.is_symbol("(") - last.is_symbol(")")
-                    if depth == 0 and last.is_symbol(")"):
+                tokens = scan(text, offset + table.start)
+                for last in top_level(tokens):
+                    if last.is_symbol(")"):
                         return [last, *islice(tokens, 2 * table.with_ordinality)][-1].end
     return None
 

@@ -72,7 +72,6 @@ RECORD: Final = 14
 COMPOSITE: Final = 15
 TYPED_VALUE: Final = 16
 
-_INFINITE_BYTES: Final = b"\xc7\x0a\x0dinfinity"
 _INFINITE_VALUES: Final[dict[int, Any]] = {
     DATE: INFINITE_DATE,
     TIMESTAMP: INFINITE_TIMESTAMP,

@@ -11,14 +11,12 @@ from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import RECORD, SqlType
 from exdbsql.schema.types.token_reader import TokenReader
-from exdbsql.schema.types.type_names import read_declared_type, stored_type_sql
+from exdbsql.schema.types.type_names import read_declared_type
 
 VOID: Final = SqlType("void")
 """Its only value is the empty string."""
 TRIGGER: Final = SqlType("trigger")
 EVENT_TRIGGER: Final = SqlType("event_trigger")
-REFCURSOR: Final = SqlType("refcursor")
-"""The name of a cursor, as a string. It is an ordinary type."""
 POLYMORPHIC: Final = {
     name: SqlType(name)
     for name in (
@@ -52,13 +50,8 @@ def read_routine_type(reader: TokenReader) -> SqlType:
 
 
 def parse_routine_type(text: str, types: Mapping[str, SqlType]) -> SqlType:
-    """The inverse of `routine_type_text`. `types` is `Names.types`. A domain is not replaced by its base type."""
+    """Parse a routine's type. `types` is `Names.types`. A domain is not replaced by its base type."""
     reader = TokenReader(text, tokenize(text), types=types)
     found = read_routine_type(reader)
     reader.expect_end()
     return found.unconstrained
-
-
-def routine_type_text(t: SqlType) -> str:
-    """The canonical text of a type in a routine's definition: with stored names and without modifiers."""
-    return stored_type_sql(t.unconstrained)

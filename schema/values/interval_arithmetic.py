@@ -114,20 +114,20 @@ def moment_difference(left: datetime, right: datetime) -> Interval:
 
 def justify_hours(interval: Interval) -> Interval:
     """``justify_hours``: each 24 hours become a day; day and time get the same sign."""
-    days, microseconds = _truncated(interval.microseconds, MICROSECONDS_PER_DAY)
+    days, microseconds = truncated_divmod(interval.microseconds, MICROSECONDS_PER_DAY)
     return Interval(interval.months, *_same_sign(interval.days + days, microseconds, MICROSECONDS_PER_DAY))
 
 
 def justify_days(interval: Interval) -> Interval:
     """``justify_days``: each 30 days become a month; month and day get the same sign."""
-    months, days = _truncated(interval.days, DAYS_PER_MONTH)
+    months, days = truncated_divmod(interval.days, DAYS_PER_MONTH)
     return Interval(*_same_sign(interval.months + months, days, DAYS_PER_MONTH), interval.microseconds)
 
 
 def justify_interval(interval: Interval) -> Interval:
     """``justify_interval``: both of the above, all three with one sign."""
-    extra, microseconds = _truncated(interval.microseconds, MICROSECONDS_PER_DAY)
-    extra_months, days = _truncated(interval.days + extra, DAYS_PER_MONTH)
+    extra, microseconds = truncated_divmod(interval.microseconds, MICROSECONDS_PER_DAY)
+    extra_months, days = truncated_divmod(interval.days + extra, DAYS_PER_MONTH)
     months = interval.months + extra_months
     if (months > 0 and (days < 0 or (days == 0 and microseconds < 0))) or (
         months < 0 and (days > 0 or (days == 0 and microseconds > 0))
@@ -137,7 +137,7 @@ def justify_interval(interval: Interval) -> Interval:
     return Interval(months, *_same_sign(days, microseconds, MICROSECONDS_PER_DAY))
 
 
-def _truncated(number: int, unit: int) -> tuple[int, int]:
+def truncated_divmod(number: int, unit: int) -> tuple[int, int]:
     """Quotient rounded towards zero, and the remainder with the sign of `number`."""
     quotient = abs(number) // unit * (-1 if number < 0 else 1)
     return quotient, number - quotient * unit

@@ -42,11 +42,6 @@ class Output:
         """Whether what is written now is read at a terminal."""
         return self._people and self._file is None
 
-    @property
-    def file_name(self) -> str | None:
-        """The file of ``\\o``, or None."""
-        return None if self._file is None else self._file.name
-
     def look(self, settings: Settings) -> Look:
         """How tables are drawn on this output."""
         people = self.for_people

@@ -8,6 +8,7 @@ from exdbsql.engine.query.library import regex_values, similar_patterns
 from exdbsql.engine.query.runtime import regular_expressions
 from exdbsql.engine.query.runtime.posix_syntax import ASCII_CLASSES, PatternReader
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled
+from exdbsql.engine.query.runtime.text import check_escape
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError, NotSupportedError
 
@@ -126,7 +127,7 @@ def _similar_to_escape(_: AnyFunction, pattern: str, escape: str = "\\") -> str:
 @text_cache(512)
 def _similar_source(pattern: str, escape: str) -> str:
     """The escape character makes any character literal."""
-    similar_patterns.require_escape(escape)
+    check_escape(escape)
     out, i, in_class = [], 0, False
     while i < len(pattern):
         c = pattern[i]

@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result
+from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result, calling
 from exdbsql.engine.query.library import array_values as a
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, array_of
 
@@ -20,25 +20,20 @@ def from_zero(result: int | list[tuple[int]] | None) -> int | list[tuple[int]] |
     return [(n - 1,) for (n,) in result] if isinstance(result, list) else result and result - 1
 
 
-def _call(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> Function:
-    slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
-    return Function(name, args, result, f"{function.__name__}({slots})", names=((function.__name__, function),), **more)
-
-
 def _add(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    FUNCTIONS.append(_call(name, args, result, function, **more))
+    FUNCTIONS.append(calling(name, args, result, function, **more))
 
 
 OPERATORS.extend(
     [
-        _call("||", (_ARRAY, _ARRAY), _ARRAY, a.array_cat, strict=False, nullable=True),
-        _call("||", (_ARRAY, _ELEMENT), _ARRAY, a.array_append, strict=False),
-        _call("||", (_ELEMENT, _ARRAY), _ARRAY, a.array_prepend, strict=False),
-        _call("@>", (_ARRAY, _ARRAY), BOOLEAN, a.array_contains),
+        calling("||", (_ARRAY, _ARRAY), _ARRAY, a.array_cat, strict=False, nullable=True),
+        calling("||", (_ARRAY, _ELEMENT), _ARRAY, a.array_append, strict=False),
+        calling("||", (_ELEMENT, _ARRAY), _ARRAY, a.array_prepend, strict=False),
+        calling("@>", (_ARRAY, _ARRAY), BOOLEAN, a.array_contains),
         Function(
             "<@", (_ARRAY, _ARRAY), BOOLEAN, "array_contains({1}, {0})", names=(("array_contains", a.array_contains),)
         ),
-        _call("&&", (_ARRAY, _ARRAY), BOOLEAN, a.array_overlaps),
+        calling("&&", (_ARRAY, _ARRAY), BOOLEAN, a.array_overlaps),
     ]
 )
 _add("array_append", (_ARRAY, _ELEMENT), _ARRAY, a.array_append, strict=False)

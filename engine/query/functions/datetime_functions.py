@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.signatures import Function, Kind, Result
+from exdbsql.engine.query.functions.signatures import Function, Kind, Result, calling
 from exdbsql.engine.query.library import datetime_values as d
 from exdbsql.engine.query.library import series
 from exdbsql.schema.types.sql_types import (
@@ -25,17 +25,12 @@ OPERATORS: Final[list[Function]] = []
 _MOMENTS: Final = (TIMESTAMP, TIMESTAMPTZ)
 
 
-def _call(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> Function:
-    slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
-    return Function(name, args, result, f"{function.__name__}({slots})", names=((function.__name__, function),), **more)
-
-
 def _add(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    FUNCTIONS.append(_call(name, args, result, function, **more))
+    FUNCTIONS.append(calling(name, args, result, function, **more))
 
 
 def _operator(name: str, args: tuple[Kind, ...], result: Result, function: Any) -> None:
-    OPERATORS.append(_call(name, args, result, function))
+    OPERATORS.append(calling(name, args, result, function))
 
 
 def _plain(name: str, args: tuple[Kind, ...], result: Result, template: str) -> None:

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result
+from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result, calling
 from exdbsql.engine.query.library import json_texts as t
 from exdbsql.engine.query.library import json_values as j
 from exdbsql.engine.query.library import jsonb_changing as c
@@ -17,17 +17,12 @@ FUNCTIONS: Final[list[Function]] = []
 OPERATORS: Final[list[Function]] = []
 
 
-def _call(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> Function:
-    slots = ", ".join(f"{{{i}}}" for i in range(len(args))) if not more.get("variadic") else "{all}"
-    return Function(name, args, result, f"{function.__name__}({slots})", names=((function.__name__, function),), **more)
-
-
 def _add(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    FUNCTIONS.append(_call(name, args, result, function, **more))
+    FUNCTIONS.append(calling(name, args, result, function, **more))
 
 
 def _operator(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    OPERATORS.append(_call(name, args, result, function, **more))
+    OPERATORS.append(calling(name, args, result, function, **more))
 
 
 for _key in (TEXT, INTEGER):

@@ -1,6 +1,5 @@
 """Casts, functions and operators of inet and cidr (PostgreSQL's manual, section 9.12)."""
 
-from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
@@ -9,7 +8,7 @@ from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.functions.standard_casts import STRINGS
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CIDR, INET, INTEGER, TEXT, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CIDR, INET, INTEGER, TEXT
 from exdbsql.schema.values.conversion import out_of_range
 from exdbsql.schema.values.inet import Inet
 
@@ -47,38 +46,33 @@ def _merge(left: Inet, right: Inet) -> Any:
     return CIDR.coerce(replace(left, prefix=min(common, left.prefix, right.prefix)))
 
 
-def _call(name: str, args: tuple[SqlType, ...], result: SqlType, function: Callable[..., Any]) -> Function:
-    slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
-    return Function(name, args, result, f"of_inet({slots})", names=(("of_inet", function),))
-
-
 _CASTS: Final = [
     Cast.by(CIDR, INET, CastContext.IMPLICIT, "as_inet", INET.coerce),
     Cast.by(INET, CIDR, CastContext.ASSIGNMENT, "as_cidr", CIDR.coerce),
     *(Cast.by(INET, t, CastContext.ASSIGNMENT, "inet_to_text", lambda v: f"{v.host}/{v.prefix}") for t in STRINGS),
 ]
 FUNCTIONS: Final = [
-    _call("host", (INET,), TEXT, lambda v: v.host),
-    _call("masklen", (INET,), INTEGER, lambda v: v.prefix),
-    _call("family", (INET,), INTEGER, lambda v: 4 if v.width == 32 else 6),
-    _call("network", (INET,), CIDR, CIDR.coerce),
-    _call("broadcast", (INET,), INET, lambda v: replace(v, address=v.address | v.hostmask)),
-    _call("hostmask", (INET,), INET, lambda v: Inet(v.width, v.hostmask, v.width)),
-    _call("netmask", (INET,), INET, lambda v: Inet(v.width, (1 << v.width) - 1 - v.hostmask, v.width)),
-    _call("set_masklen", (INET, INTEGER), INET, _with_prefix),
-    _call("set_masklen", (CIDR, INTEGER), CIDR, lambda v, prefix: CIDR.coerce(_with_prefix(v, prefix))),
-    _call("inet_same_family", (INET, INET), BOOLEAN, lambda a, b: a.width == b.width),
-    _call("inet_merge", (INET, INET), CIDR, _merge),
+    Function.by("host", (INET,), TEXT, lambda v: v.host),
+    Function.by("masklen", (INET,), INTEGER, lambda v: v.prefix),
+    Function.by("family", (INET,), INTEGER, lambda v: 4 if v.width == 32 else 6),
+    Function.by("network", (INET,), CIDR, CIDR.coerce),
+    Function.by("broadcast", (INET,), INET, lambda v: replace(v, address=v.address | v.hostmask)),
+    Function.by("hostmask", (INET,), INET, lambda v: Inet(v.width, v.hostmask, v.width)),
+    Function.by("netmask", (INET,), INET, lambda v: Inet(v.width, (1 << v.width) - 1 - v.hostmask, v.width)),
+    Function.by("set_masklen", (INET, INTEGER), INET, _with_prefix),
+    Function.by("set_masklen", (CIDR, INTEGER), CIDR, lambda v, prefix: CIDR.coerce(_with_prefix(v, prefix))),
+    Function.by("inet_same_family", (INET, INET), BOOLEAN, lambda a, b: a.width == b.width),
+    Function.by("inet_merge", (INET, INET), CIDR, _merge),
 ]
 _OPERATORS: Final = [
-    _call(">>=", (INET, INET), BOOLEAN, _contains),
-    _call("<<=", (INET, INET), BOOLEAN, lambda a, b: _contains(b, a)),
-    _call(">>", (INET, INET), BOOLEAN, lambda a, b: a.prefix < b.prefix and _contains(a, b)),
-    _call("<<", (INET, INET), BOOLEAN, lambda a, b: b.prefix < a.prefix and _contains(b, a)),
-    _call("&&", (INET, INET), BOOLEAN, lambda a, b: _contains(a, b) or _contains(b, a)),
-    _call("+", (INET, BIGINT), INET, _plus),
-    _call("+", (BIGINT, INET), INET, lambda offset, v: _plus(v, offset)),
-    _call("-", (INET, BIGINT), INET, lambda v, offset: _plus(v, -offset)),
-    _call("-", (INET, INET), BIGINT, _difference),
+    Function.by(">>=", (INET, INET), BOOLEAN, _contains),
+    Function.by("<<=", (INET, INET), BOOLEAN, lambda a, b: _contains(b, a)),
+    Function.by(">>", (INET, INET), BOOLEAN, lambda a, b: a.prefix < b.prefix and _contains(a, b)),
+    Function.by("<<", (INET, INET), BOOLEAN, lambda a, b: b.prefix < a.prefix and _contains(b, a)),
+    Function.by("&&", (INET, INET), BOOLEAN, lambda a, b: _contains(a, b) or _contains(b, a)),
+    Function.by("+", (INET, BIGINT), INET, _plus),
+    Function.by("+", (BIGINT, INET), INET, lambda offset, v: _plus(v, offset)),
+    Function.by("-", (INET, BIGINT), INET, lambda v, offset: _plus(v, -offset)),
+    Function.by("-", (INET, INET), BIGINT, _difference),
 ]
 MODULE: Final = Module(FUNCTIONS, _OPERATORS, _CASTS)

@@ -3,7 +3,7 @@
 import math
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result
+from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result, calling
 from exdbsql.engine.query.library import degrees as d
 from exdbsql.engine.query.library import number_values as n
 from exdbsql.engine.query.library import numeric_functions as exact
@@ -15,9 +15,7 @@ _INTEGERS: Final = (SMALLINT, INTEGER, BIGINT)
 
 
 def _add(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
-    names = ((function.__name__, function),)
-    FUNCTIONS.append(Function(name, args, result, f"{function.__name__}({slots})", names=names, **more))
+    FUNCTIONS.append(calling(name, args, result, function, **more))
 
 
 for _name in (

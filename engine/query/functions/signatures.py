@@ -92,6 +92,12 @@ class Function:
         return cls(name, args, result, f"called({', '.join(slots)})", names=names, **more)
 
 
+def calling(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> Function:
+    """An overload whose generated code calls `function` by its own name."""
+    slots = "{all}" if more.get("variadic") else ", ".join(f"{{{i}}}" for i in range(len(args)))
+    return Function(name, args, result, f"{function.__name__}({slots})", names=((function.__name__, function),), **more)
+
+
 @dataclass(frozen=True, slots=True)
 class Resolved:
     """An overload, with the type that each argument becomes, and the type of the result."""

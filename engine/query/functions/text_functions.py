@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result
+from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result, calling
 from exdbsql.engine.query.library import byte_values as b
 from exdbsql.engine.query.library import datetime_reading
 from exdbsql.engine.query.library import formatting as f
@@ -11,6 +11,7 @@ from exdbsql.engine.query.library import similar_patterns as s
 from exdbsql.engine.query.library import text_values as t
 from exdbsql.engine.query.library.number_patterns import number_to_char, real_to_char
 from exdbsql.engine.query.library.number_reading import to_number
+from exdbsql.engine.query.runtime.text import substring
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -32,9 +33,7 @@ FUNCTIONS: Final[list[Function]] = []
 
 
 def _add(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> None:
-    slots = ", ".join(f"{{{i}}}" for i in range(len(args))) if not more.get("variadic") else "{all}"
-    names = ((function.__name__, function),)
-    FUNCTIONS.append(Function(name, args, result, f"{function.__name__}({slots})", names=names, **more))
+    FUNCTIONS.append(calling(name, args, result, function, **more))
 
 
 _add("format", (TEXT, Poly.ANY), TEXT, t.format_text, variadic=True, least=1, strict=False, nullable=True)
@@ -70,8 +69,8 @@ for _n in (1, 2, 3):
 _add("unistr", (TEXT,), TEXT, t.unistr)
 _add("substring", (TEXT, TEXT), TEXT, r.substring_pattern, nullable=True)
 _add("substring", (TEXT, TEXT, TEXT), TEXT, s.similar_substring, nullable=True)
-_add("substring", (BYTEA, INTEGER), BYTEA, b.substring_bytes)
-_add("substring", (BYTEA, INTEGER, INTEGER), BYTEA, b.substring_bytes)
+_add("substring", (BYTEA, INTEGER), BYTEA, substring)
+_add("substring", (BYTEA, INTEGER, INTEGER), BYTEA, substring)
 _add("encode", (BYTEA, TEXT), TEXT, b.encode)
 _add("decode", (TEXT, TEXT), BYTEA, b.decode)
 _add("md5", (BYTEA,), TEXT, b.md5_of_bytes)

@@ -10,6 +10,7 @@ from itertools import zip_longest
 from math import prod
 from typing import Any, Final
 
+from exdbsql.engine.query.runtime.relations import quantified
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.size_limits import MAX_ELEMENTS, OBJECT_BYTES, SMALL, check_elements, check_size, checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError
@@ -343,12 +344,4 @@ def array_agg(values: Sequence[Any]) -> Array | None:
 
 def quantified_array(value: Any, array: Array | None, compare: Any, every: bool) -> bool | None:
     """Three-valued ``value op ANY (array)`` or ALL."""
-    if array is None:
-        return None
-    unknown = False
-    for other in array.flat():
-        if value is None or other is None:
-            unknown = True
-        elif compare(value, other) is not every:
-            return not every
-    return None if unknown else every
+    return None if array is None else quantified(value, array.flat(), compare, every)

@@ -106,13 +106,6 @@ def get_byte(data: bytes, n: int) -> int:
     return data[n]
 
 
-def substring_bytes(data: bytes, start: int, length: int | None = None) -> bytes:
-    """``substring(bytea, start, length)``."""
-    if length is not None and length < 0:
-        raise DataError("negative substring length not allowed", sqlstate="22011")
-    return data[max(0, start - 1) : None if length is None else max(0, start - 1 + length)]
-
-
 def set_byte(data: bytes, n: int, value: int) -> bytes:
     """``set_byte``."""
     get_byte(data, n)

@@ -17,6 +17,7 @@ from exdbsql.schema.values import date_style
 from exdbsql.schema.values import interval_arithmetic as arithmetic
 from exdbsql.schema.values.infinity import INFINITE_TIMESTAMPTZ, Infinite, midnight
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval, interval_out_of_range
+from exdbsql.schema.values.interval_arithmetic import truncated_divmod
 from exdbsql.schema.values.session_zone import (
     EPOCH,
     WallClock,
@@ -39,9 +40,9 @@ _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 def interval_part(field: str, value: Interval) -> Decimal:
     """EXTRACT from an interval."""
     field = unit_name(field)
-    years, months = _truncated(value.months, 12)
+    years, months = truncated_divmod(value.months, 12)
     microseconds = value.microseconds
-    seconds = microseconds - _truncated(microseconds, 60_000_000)[0] * 60_000_000
+    seconds = microseconds - truncated_divmod(microseconds, 60_000_000)[0] * 60_000_000
     match field:
         case "microsecond":
             return Decimal(seconds)
@@ -50,23 +51,25 @@ def interval_part(field: str, value: Interval) -> Decimal:
         case "second":
             return Decimal(seconds).scaleb(-6, EXACT)
         case "minute":
-            return Decimal(_truncated(microseconds, 60_000_000)[0] - _truncated(microseconds, 3_600_000_000)[0] * 60)
+            return Decimal(
+                truncated_divmod(microseconds, 60_000_000)[0] - truncated_divmod(microseconds, 3_600_000_000)[0] * 60
+            )
         case "hour":
-            return Decimal(_truncated(microseconds, 3_600_000_000)[0])
+            return Decimal(truncated_divmod(microseconds, 3_600_000_000)[0])
         case "day":
             return Decimal(value.days)
         case "month":
             return Decimal(months)
         case "quarter":
-            return Decimal(_truncated(months, 3)[0] + 1)
+            return Decimal(truncated_divmod(months, 3)[0] + 1)
         case "year":
             return Decimal(years)
         case "decade":
-            return Decimal(_truncated(years, 10)[0])
+            return Decimal(truncated_divmod(years, 10)[0])
         case "century":
-            return Decimal(_truncated(years, 100)[0])
+            return Decimal(truncated_divmod(years, 100)[0])
         case "millennium":
-            return Decimal(_truncated(years, 1000)[0])
+            return Decimal(truncated_divmod(years, 1000)[0])
         case "epoch":
             # a year counts 365.25 days here, a month beyond years 30
             whole_seconds = years * 31_557_600 + (months * 30 + value.days) * 86400
@@ -77,11 +80,6 @@ def interval_part(field: str, value: Interval) -> Decimal:
 
 
 _FIELDS_OF_MOMENTS: Final = frozenset({"dow", "doy", "isodow", "isoyear", "julian", "week", *ZONE_FIELDS})
-
-
-def _truncated(number: int, unit: int) -> tuple[int, int]:
-    quotient = abs(number) // unit * (-1 if number < 0 else 1)
-    return quotient, number - quotient * unit
 
 
 def trunc_interval(unit: str, value: Interval) -> Interval:
@@ -97,11 +95,11 @@ def trunc_interval(unit: str, value: Interval) -> Interval:
     months = {"month": 1, "quarter": 3, "year": 12, "decade": 120, "century": 1200, "millennium": 12000}
     if unit in sizes:
         size = sizes[unit]
-        return Interval(value.months, value.days, _truncated(value.microseconds, size)[0] * size)
+        return Interval(value.months, value.days, truncated_divmod(value.microseconds, size)[0] * size)
     if unit == "day":
         return Interval(value.months, value.days)
     if unit in months:
-        return Interval(_truncated(value.months, months[unit])[0] * months[unit])
+        return Interval(truncated_divmod(value.months, months[unit])[0] * months[unit])
     if unit == "week" or unit in ZONE_FIELDS:
         raise NotSupportedError(f'unit "{unit}" is not supported for type interval')
     raise DataError(f'unit "{unit}" not recognized for type interval', sqlstate=_INVALID)
@@ -265,7 +263,7 @@ def at_offset(offset: Interval, value: datetime.datetime) -> datetime.datetime:
     if not isinstance(value, Infinite):
         if offset.months or offset.days:
             raise DataError(f'interval time zone "{offset}" must not include months or days', sqlstate=_INVALID)
-        east = _truncated(east, 1_000_000)[0] * 1_000_000
+        east = truncated_divmod(east, 1_000_000)[0] * 1_000_000
     if value.tzinfo is None:
         return shifted(value, -east).replace(tzinfo=UTC)
     return shifted(value, east).replace(tzinfo=None)

@@ -5,6 +5,7 @@ from typing import Final
 
 from exdbsql.engine.query.library.regex_values import substring_pattern
 from exdbsql.engine.query.runtime.regular_expressions import Expression, regular_expression
+from exdbsql.engine.query.runtime.text import check_escape
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.errors import DataError
 
@@ -55,7 +56,7 @@ def similar_to_escape(pattern: str, escape: str = "\\") -> str:
 
 def _parts(pattern: str, escape: str) -> list[str]:
     """The regular expressions for the parts that escaped double quotes separate."""
-    require_escape(escape)
+    check_escape(escape)
     parts: list[list[str]] = [[]]
     at = depth = 0
     while at < len(pattern):
@@ -83,14 +84,9 @@ def _parts(pattern: str, escape: str) -> list[str]:
 
 def like_escape(pattern: str, escape: str) -> str:
     """The LIKE pattern with a backslash as its escape character. PostgreSQL prints ESCAPE as a call of this function."""
-    require_escape(escape)
+    check_escape(escape)
     out, escaped = [], False
     for c in pattern:
         out.append(c if escaped else "\\" if c == escape else c * 2 if c == "\\" else c)
         escaped = not escaped and c == escape
     return "".join(out)
-
-
-def require_escape(escape: str) -> None:
-    if len(escape) > 1:
-        raise DataError("invalid escape string", sqlstate="22019", hint="it must be empty or one character")

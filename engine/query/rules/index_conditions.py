@@ -32,7 +32,6 @@ from exdbsql.engine.query.runtime.patterns import literal_start
 from exdbsql.schema.values.array import Array
 
 FLIPPED: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "=="}
-_BOUNDS: Final = frozenset(("<", "<=", ">", ">="))
 _SOME_VALUES: Final = 10.0
 
 

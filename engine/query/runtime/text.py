@@ -149,8 +149,8 @@ def check_escape(escape: str) -> str:
     return escape
 
 
-def substring(text: str, start: int, length: int | None = None) -> str:
-    """Characters from `start` (1 is the first); a start below 1 uses up length."""
+def substring(text: AnyStr, start: int, length: int | None = None) -> AnyStr:
+    """Characters or bytes from `start` (1 is the first); a start below 1 uses up length."""
     if length is None:
         return text[max(0, start - 1) :]
     if length < 0:

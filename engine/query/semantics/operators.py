@@ -250,20 +250,18 @@ def negation(context: StatementContext, node: syntax.Node, arg: Expr) -> Expr:
 
 
 def unify(
-    context: StatementContext, node: syntax.Node, exprs: Sequence[Expr], what: str, mode: str = STRICT
+    context: StatementContext, node: syntax.Node, exprs: Sequence[Expr], what: str
 ) -> tuple[list[Expr], SqlType | None]:
     """The expressions as values of one type, and the type; None where all are unknown."""
     try:
         target = common_type(e.type for e in exprs)
     except TypeError as error:
-        raise context.error(
-            node, f"{what} types {str(error).replace(' and ', ' and ')} cannot be matched", sqlstate.DATATYPE_MISMATCH
-        ) from None
+        raise context.error(node, f"{what} types {error} cannot be matched", sqlstate.DATATYPE_MISMATCH) from None
     if target is None:
         return list(exprs), None
     if any(e.type is None for e in exprs):
         target = target.unconstrained  # a literal need not fit the length or scale of the others
-    return [coerced(context, node, e, target, mode) for e in exprs], target
+    return [coerced(context, node, e, target) for e in exprs], target
 
 
 def null_of(t: SqlType) -> Const:

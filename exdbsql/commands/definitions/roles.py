@@ -5,44 +5,27 @@ The client's text may contain a password. It is not cached, logged or attached t
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
-from itertools import islice
 from typing import Final
 
 from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.syntax.control import AccessText
 from exdbsql.engine.ddl.temporary import for_temporary
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.passwords import redact
 from exdbsql.schema.base.stored_names import without_prefixes
-from exdbsql.schema.base.tokens import Token, scan, tokenize
+from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.changes.privilege_changes import change_access
-from exdbsql.schema.ddl.access import LOOKAHEAD, AccessParser, is_access_statement
+from exdbsql.schema.ddl.access import AccessParser
 from exdbsql.schema.ddl.resolution import ResolvingReader
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import PUBLIC
 from exdbsql.schema.model.access_actions import AccessAction, AlterDefaults, GrantPrivileges, GrantRoles, SetOwner
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME, SYNTAX_ERROR
-from exdbsql.schema.types.token_reader import TokenReader
 
 STARTUP_DATABASE: Final = "schema"
 """The name of the database in which a start-up schema runs. The script may call it by any name."""
-
-
-@dataclass(frozen=True, slots=True)
-class AccessText:
-    """An unparsed statement. Its meaning depends on the session's roles."""
-
-    text: str = field(repr=False)
-
-
-def access_text(text: str, first: Token) -> AccessText | None:
-    """The statement that begins with `first`, if it is about roles, owners or privileges."""
-    if not first.is_word("create", "alter", "drop", "grant", "revoke", "reassign"):
-        return None
-    tokens = list(islice(scan(text), None if first.is_word("alter") else LOOKAHEAD))  # OWNER TO follows a signature
-    return AccessText(text) if is_access_statement(TokenReader(text, tokens)) else None
 
 
 def hide_passwords(error: Error) -> None:

@@ -13,14 +13,13 @@ from sys import getsizeof
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
-from exdbsql.commands.definitions.roles import AccessText
 from exdbsql.commands.planning.binding import fast_binder
 from exdbsql.commands.planning.cache_budget import CacheBudget
 from exdbsql.commands.planning.executemany import run_inserts
 from exdbsql.commands.planning.procedures import plan_do, with_procedure
 from exdbsql.commands.planning.slice_bounds import with_explicit_bounds
 from exdbsql.commands.syntax.catalog_update_syntax import read_catalog_update
-from exdbsql.commands.syntax.control import Control, Release, RollbackTo, SetSavepoint, parse_control
+from exdbsql.commands.syntax.control import AccessText, Control, Release, RollbackTo, SetSavepoint, parse_control
 from exdbsql.commands.syntax.select_into import read_select_into
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text

@@ -30,12 +30,12 @@ other statements go to the SQL parser. Two-phase commit is rejected as unsupport
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Any
 
 from exdbsql.commands.cluster_statements import AlterCluster, read_alter_cluster
 from exdbsql.commands.copy.statement import Copy, read_copy
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
-from exdbsql.commands.definitions.roles import AccessText, access_text
 from exdbsql.commands.no_effect import (
     NoEffect,
     read_analyze,
@@ -50,13 +50,21 @@ from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.isolation_levels import REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
-from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
+from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
+from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement
 from exdbsql.schema.ddl.storage import accept_tablespace
 from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import OnCommit
 from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.token_reader import TokenReader
+
+
+@dataclass(frozen=True, slots=True)
+class AccessText:
+    """An unparsed statement on roles, owners or privileges. Its meaning depends on the session's roles."""
+
+    text: str = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -677,7 +685,7 @@ def parse_control(text: str) -> Control | None:
         NotSupportedError: a form that is left out.
     """
     first = next(scan(text), None)
-    if first is not None and (access := access_text(text, first)) is not None:
+    if first is not None and (access := _access_text(text, first)) is not None:
         return access
     read = _READERS.get(first.value) if first is not None and first.kind is TokenKind.WORD else None
     if first is None or read is None:
@@ -691,3 +699,11 @@ def parse_control(text: str) -> Control | None:
     if control is not None:
         reader.expect_end()
     return control
+
+
+def _access_text(text: str, first: Token) -> AccessText | None:
+    """The statement that begins with `first`, if it is about roles, owners or privileges."""
+    if not first.is_word("create", "alter", "drop", "grant", "revoke", "reassign"):
+        return None
+    tokens = list(islice(scan(text), None if first.is_word("alter") else LOOKAHEAD))  # OWNER TO follows a signature
+    return AccessText(text) if is_access_statement(TokenReader(text, tokens)) else None

@@ -16,7 +16,6 @@ from exdbsql.extensions.vector.values import AnyVector, Dense, SparseVector, bey
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 
-V = TypeVar("V", bound=AnyVector)
 D = TypeVar("D", bound=Dense)
 
 _LEAST_FOR_NUMPY: Final = 48

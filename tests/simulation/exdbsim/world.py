@@ -14,12 +14,12 @@ import heapq
 from collections.abc import Callable, Sequence
 from random import Random
 
+from exdbsim import describe
 from exdbsim.checks import Checks, Violation
 from exdbsim.faults import Faults
 from exdbsim.machine import Machine, Model
 from exdbsim.meetings import Meetings
 from exdbsim.node import SimNode
-from exdbsql.cluster.core import describe
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER, LEFT, STOPPED

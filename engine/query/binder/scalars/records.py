@@ -6,7 +6,7 @@ A row value has a composite type or the type ``record``. The latter lists the fi
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.scalars import whole_rows
 from exdbsql.engine.query.functions.conversions import record_call
@@ -26,8 +26,6 @@ from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType, reco
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
-
-FEATURE: Final = "a row as a value"
 
 
 def of_fields(context: StatementContext, fields: Sequence[Expr], names: Sequence[str] | None = None) -> Expr:

@@ -15,7 +15,7 @@ from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.base.tokens import tokenize, top_level
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -39,10 +39,9 @@ def _query_columns(query: str, dictionary: Dictionary) -> tuple[Column, ...]:
 
 def _items(text: str) -> Iterator[str]:
     """The expressions of a list, such as ``pg_index.indexprs``."""
-    depth = start = 0
-    for token in tokenize(text):
-        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
-        if depth == 0 and token.is_symbol(","):
+    start = 0
+    for token in top_level(tokenize(text)):
+        if token.is_symbol(","):
             yield text[start : token.start]
             start = token.end
     yield text[start:]

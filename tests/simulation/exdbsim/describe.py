@@ -1,4 +1,4 @@
-"""Formats messages and node states as single lines, for traces, simulator failures and log output."""
+"""Formats messages and node states as single lines, for the simulator's traces and failures."""
 
 from __future__ import annotations
 
