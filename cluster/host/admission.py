@@ -7,7 +7,7 @@ from. The digests of initial dictionaries that this peer knows are then trusted 
 from collections.abc import Callable
 from typing import Final
 
-from exdbsql.cluster.features import SUPPORTED_LEVEL, MemberLevels
+from exdbsql.cluster.features import LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.transport.frames import CONTROL
@@ -83,9 +83,17 @@ class Admission:
             # Members may have joined at different versions of the schema, and a restart loses the digests.
             accepted = accepted | {digest_of(hello.dictionary)}
         refusal = judge(hello, own, accepted, self._machine.dictionary_difference)
-        refusal = refusal or refuse_level(hello, own, self._replica.feature_level)
+        refusal = refusal or self._judge_level(hello, own)
         if refusal is not None:
             self._note(hello.node_id, refusal)
+        return refusal
+
+    def _judge_level(self, hello: Hello, own: Hello) -> Refusal | None:
+        """This node stops if its cluster still runs with a peer that is too old. As leader, it would cut that peer off."""
+        active_level = self._replica.feature_level
+        refusal = refuse_level(hello, own, active_level)
+        if refusal is not None and hello.running and active_level < LOWEST_LEVEL:
+            self._finish(refusal.to_error())
         return refusal
 
     def admitted(self, hello: Hello) -> None:

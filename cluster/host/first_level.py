@@ -4,15 +4,15 @@ A new cluster starts at the lowest level that a member has announced. Its leader
 connect to it. Any other log below `LOWEST_LEVEL` gets that level, so that its members can still be downgraded. Every
 node proposes that entry, because a leader of the previous release is content with level 1.
 
-The activation waits while a member is known to be older. It does not wait for members that have never connected; the
-handshake refuses them if they turn out to be older.
+Such a leader may also serve a member that is too old, and the activation would stop that member. It therefore waits
+while one is known. A leader of this version serves none, so an old member that is down does not delay it.
 """
 
 from collections.abc import Callable
 from functools import partial
 
 from exdbsql.cluster.core.entries import COMMAND
-from exdbsql.cluster.features import LOWEST_LEVEL, MemberLevels
+from exdbsql.cluster.features import LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.replica.status import ReplicaStatus
 
@@ -33,9 +33,10 @@ class FirstLevel:
         if self._replica.feature_level >= LOWEST_LEVEL:
             return ""
         members = [member.node_id for member in status.members]
-        if too_old := self._levels.below(LOWEST_LEVEL, members):
+        too_old = self._levels.below(LOWEST_LEVEL, members)
+        if too_old and (status.leader is None or self._levels.lacking(SUPPORTED_LEVEL, [status.leader])):
             return f"nodes {too_old} to be upgraded or removed: they do not support feature level {LOWEST_LEVEL}"
-        is_new = self._is_new()
+        is_new = not too_old and self._is_new()
         if not self._is_proposing and (status.leader == self._replica.core.id or not is_new):
             level = self._levels.lowest(members) if is_new else LOWEST_LEVEL
             self._is_proposing = True

@@ -1,4 +1,4 @@
-"""What a node of feature level 1 understands in DDL. The lists are frozen: whatever they lack needs level 2.
+"""What a node of feature level 1 understands in DDL. The lists are frozen: a replay rejects whatever they lack.
 
 A class is listed with its optional fields, and every statement has a `role`. Any other optional field must have its
 default value.

@@ -17,7 +17,8 @@ from exdbsql.engine.compat.level_1 import (
     renames,
     texts,
 )
-from exdbsql.schema.base.overrides import register_fallback
+from exdbsql.engine.ddl.alterations import conversion_style
+from exdbsql.schema.base.overrides import Overrides, register_fallback
 
 MODULES: Final = (
     binding,
@@ -38,5 +39,9 @@ MODULES: Final = (
 
 LEVEL_0_RULES: Final = LEVEL_0.overrides(LEVEL_1.overrides())
 LEVEL_1_RULES: Final = LEVEL_1.overrides(fallback=LEVEL_0_RULES)
+STARTUP_RULES: Final = Overrides(
+    {one: old for one, old in LEVEL_1_RULES.functions.items() if one is not conversion_style}, LEVEL_0_RULES
+)
+"""The rules of level 1 for a start-up script, which converts its rows under its own settings."""
 
 register_fallback(LEVEL_1_RULES)

@@ -60,9 +60,9 @@ def type_changes(step: DdlStatement) -> list[SetType]:
 
 
 @overridable
-def session_state(transaction: object) -> tuple[DateStyle, object]:
-    """What the stable expressions of ALTER TABLE see: the formats and the time zone, and the transaction."""
-    return date_style.current.get(), transaction
+def conversion_style() -> DateStyle:
+    """The formats and the time zone under which ALTER TABLE computes values."""
+    return date_style.current.get()
 
 
 def row_change(
@@ -85,7 +85,7 @@ def validating(statement: DdlStatement, made: Dictionary, new: Table, change: Ro
 
 def _in_style(statement: DdlStatement, new: Table, change: RowChange) -> RowChange:
     """The function with the settings of the statement, whenever it is called."""
-    style = session_state(None)[0] if isinstance(statement, AlterTable) else ISO_ONLY
+    style = conversion_style() if isinstance(statement, AlterTable) else ISO_ONLY
     return _reporting(new, partial(style.run, change))
 
 
@@ -192,12 +192,11 @@ def first_values(before: Dictionary, old: Table, made: Dictionary, new: Table, t
     values = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, [column.name for column in added])
     alone = replace(new, columns=added, primary_key=None, uniques=(), checks=(), foreign_keys=())
     accepted = compiler().row_functions(alone, Definitions(made, _NO_TABLES)).accepted
-    style, session = session_state(transaction)
 
     def first_row(row: Row) -> Row:
-        return accepted(values(row, session), session)
+        return accepted(values(row, transaction), transaction)
 
-    return _reporting(new, partial(style.run, first_row))((None,) * len(old.columns))
+    return _reporting(new, partial(conversion_style().run, first_row))((None,) * len(old.columns))
 
 
 def check_expressions(before: Dictionary, made: Dictionary) -> None:

@@ -18,7 +18,6 @@ from exdbsql.engine.ddl.alterations import (
     first_values,
     has_changed_fields,
     row_change,
-    session_state,
     type_changes,
     validating,
 )
@@ -185,8 +184,7 @@ def write_all_rows(
         move_writes(transaction, altered.store, seen, without_value(action.old, action.new, volatile))
         return
     has_new_keys = not same_key(action.old, action.new)
-    computes = computes_values(action.statement, action.before, action.old)
-    change = action.row_change(transaction if computes else session_state(transaction)[1])
+    change = action.row_change(transaction)
     writes = rekeyed(previous.store, altered.store, {key: row for key, row in seen.items() if row is not None}, change)
     move_writes(transaction, altered.store, writes if has_new_keys else {**dict.fromkeys(seen), **writes}, None)
 
@@ -195,7 +193,7 @@ def _may_send_values(action: Action) -> bool:
     """Whether the results of a volatile expression can travel as computed values, which need unchanged keys."""
     key = action.old.primary_key
     keeps_keys = key is None or action.retyped_columns.isdisjoint(key.columns)
-    return keeps_keys and action.is_shared and not action.rows_differ and active_overrides() is None
+    return keeps_keys and action.is_shared and not action.rows_differ
 
 
 def _compute_once(
@@ -269,7 +267,7 @@ def _checked_change(action: Action, transaction: "Transaction", step: RowMapping
     if not added or added[0].generated is not None:
         return action.row_change()
     if step.has_computed:  # the default has failed, and must fail alike for the first row
-        return action.row_change(session_state(transaction)[1])
+        return action.row_change(transaction)
     change = step.row_change(action.old, action.new)
     assert change is not None, "a column is added"
     return validating(action.statement, action.made, action.new, change)

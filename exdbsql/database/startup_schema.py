@@ -18,7 +18,7 @@ from exdbsql.commands.syntax.control import parse_control
 from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
 from exdbsql.database.script_reader import ScriptReader
-from exdbsql.engine.compat.rules import LEVEL_1_RULES
+from exdbsql.engine.compat.rules import STARTUP_RULES
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import check_expressions, single_steps
 from exdbsql.engine.durability.seed import Seed
@@ -73,9 +73,9 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
 def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
     with schema_text(source) as text, hiding_passwords():
-        # A schema that feature level 1 accepts must give the same definitions as on its nodes and in their stored data.
+        # A schema that feature level 1 accepts must give the same definitions as in all earlier releases.
         with suppress(Error):
-            return _load(text, source, LEVEL_1_RULES)
+            return _load(text, source, STARTUP_RULES)
         return _load(text, source, None)
 
 
@@ -98,7 +98,7 @@ def _as_at_level_1(dictionary: Dictionary) -> Dictionary:
         if index.method != "btree" or index.options:
             indexes = indexes.set(name, index.as_btree())
     if indexes is not dictionary.indexes:
-        with suppress(Error), overriding(LEVEL_1_RULES):
+        with suppress(Error), overriding(STARTUP_RULES):
             check_expressions(Dictionary(), Dictionary().with_all(parse_ddl(dictionary.to_sql())))
             return replace(dictionary, indexes=indexes)
     return dictionary

@@ -1,4 +1,4 @@
-"""A cluster at feature level 0 opens whole on this version, and a node of the first release is refused."""
+"""A cluster at feature level 0 opens whole on this version."""
 
 import pytest
 import released
@@ -47,7 +47,7 @@ def contents(cluster, node):
         return [connection.execute(query.format(f"t{n}")).fetchall() for n in range(len(SCRIPTS))]
 
 
-def test_the_first_release_is_refused_and_its_logs_replay_with_its_results(tmp_path):
+def test_the_logs_of_the_first_release_replay_with_its_results(tmp_path):
     with released.running(tmp_path, "", is_disk=True, commit=released.COMMIT) as cluster:
         with cluster.connect_consistent(0) as connection:
             for n, (*setup, last) in enumerate(SCRIPTS):
@@ -59,31 +59,6 @@ def test_the_first_release_is_refused_and_its_logs_replay_with_its_results(tmp_p
                     connection.rollback()
         expected = contents(cluster, 0)
 
-        cluster.kill(2)
-        cluster.upgraded = {2}
-        cluster.start(2)
-
-        def gives_advice():
-            with cluster.connect(2) as connection:
-                return "too old for a rolling upgrade" in str(connection.execute("SHOW CLUSTER").fetchall())
-
-        cluster.wait_for(2, gives_advice)
-        assert contents(cluster, 0) == expected
-
         cluster.upgrade_together()
         assert [contents(cluster, node) for node in range(3)] == [expected] * 3
-        assert cluster.status(0)["cluster"]["feature_level"] == 1
-
-
-def test_the_first_upgraded_member_activates_level_1(tmp_path):
-    with released.running(
-        tmp_path, "CREATE TABLE t (a integer)", is_disk=True, commit=released.LEVEL_1_COMMIT
-    ) as cluster:
-        with cluster.connect_consistent(0) as connection:
-            connection.execute("INSERT INTO t VALUES (1)")
-        assert cluster.status(0)["cluster"]["feature_level"] == 0
-        cluster.upgrade(1)
-        with cluster.connect_consistent(1) as connection:
-            connection.execute("CREATE ROLE reader")
-            assert connection.execute("TABLE t").fetchall() == [(1,)]
-        assert cluster.status(0)["cluster"]["feature_level"] == 1
+        assert cluster.status(0)["cluster"]["feature_level"] == 2

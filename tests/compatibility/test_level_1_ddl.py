@@ -2,10 +2,12 @@
 
 import json
 from dataclasses import replace
+from datetime import UTC, date, datetime
 
 import pytest
 import released
 
+import exdbsql
 from exdbsql.cluster.replica.agreements import Agreements
 from exdbsql.database.database import Database as SessionDatabase
 from exdbsql.engine.database import Database
@@ -169,3 +171,13 @@ def test_the_release_refuses_a_checkpoint_of_level_2():
     code = f"from exdbsql.cluster.replica.agreements import Agreements; Agreements.from_wire({agreements.to_wire()})"
     with pytest.raises(AssertionError, match="ValueError"):
         released.run(code, commit=released.LEVEL_1_COMMIT)
+
+
+def test_a_start_up_script_converts_rows_under_its_own_settings():
+    script = """
+    CREATE TABLE t (at timestamp, day text); INSERT INTO t VALUES ('2020-01-01 09:00', '3/4/2025');
+    SET TimeZone = 'Asia/Tokyo'; SET DateStyle = 'ISO, DMY';
+    ALTER TABLE t ALTER at TYPE timestamptz; ALTER TABLE t ALTER day TYPE date USING day::date;
+    """
+    (rows,) = exdbsql.load_dictionary(script).seed.tables.values()
+    assert list(rows) == [(datetime(2020, 1, 1, tzinfo=UTC), date(2025, 4, 3))]

@@ -91,10 +91,10 @@ def _keep_position(*_: Any) -> None:
     """A new increment applies after the next value, and a new start moves an unused sequence."""
 
 
-@LEVEL_1.replaces(alterations.session_state)
-def _without_session(*_: Any) -> tuple[DateStyle, None]:
+@LEVEL_1.replaces(alterations.conversion_style)
+def _without_session(*_: Any) -> DateStyle:
     """Every node evaluates defaults and conversions, so they see the preset options."""
-    return ISO_ONLY, None
+    return ISO_ONLY
 
 
 @LEVEL_1.replaces(expression_checks.needs_transaction)

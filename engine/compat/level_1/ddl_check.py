@@ -43,18 +43,6 @@ _FORMS: Final = {
 }
 """Spellings that leave no trace in the parsed statement, as patterns for the beginning of its `shape`."""
 
-_FEATURES: Final = {
-    "AlterConstraint": "ALTER CONSTRAINT",
-    "AlterView.column": "renaming a column of a view",
-    **dict.fromkeys(("CreateRoutine", "AlterRoutine", "DropRoutine", "CommentOnRoutine"), "DDL on a routine"),
-    **dict.fromkeys(("CreateTrigger", "AlterTrigger", "DropTrigger", "CommentOnTrigger"), "DDL on a trigger"),
-    **{f"{verb}Extension": f"{verb.upper()} EXTENSION" for verb in ("Create", "Alter", "Drop")},
-    "CommentOnExtension": "COMMENT ON EXTENSION",
-    "SetFiring": "ENABLE or DISABLE TRIGGER",
-    "DropExpression": "DROP EXPRESSION",
-    "UseIndex": "ADD CONSTRAINT ... USING INDEX",
-}
-
 
 def shape(tokens: list[Token]) -> str:
     """The words and symbols, separated by spaces. A quote stands for any other token."""
@@ -73,13 +61,11 @@ def _read_ddl(current: AnyFunction, reader: TokenReader) -> DdlStatement:
             LEVEL_1.refuse(f"the index method {statement.index.method}")
         statement = replace(statement, index=statement.index.as_btree())
     for part in _parts(statement):
-        if getattr(part, "exclusions", None) or getattr(part, "exclusion", None):
-            LEVEL_1.refuse("an EXCLUDE constraint")
         kind = getattr(part, "type", None)
         if isinstance(kind, SqlType) and any(one.is_composite for one in user_types(kind)):
             LEVEL_1.refuse("a composite type")
         if (unknown := allow_list.unknown_part(part, allow_list.DDL)) is not None:
-            LEVEL_1.refuse(_FEATURES.get(unknown, "this form of the statement"))
+            LEVEL_1.refuse(unknown)
     tokens = tokenize(text)
     words = shape(tokens)
     for feature, form in _FORMS.items():
@@ -129,7 +115,7 @@ def _using_expressions(text: str, tokens: list[Token]) -> Iterator[str]:
 
 @LEVEL_1.replaces(table_rules.complete_index)
 def _complete_index(current: AnyFunction, index: IndexDef, *others: Any) -> Any:
-    """A session parses its statement before it knows the level."""
+    """Level 1 has only btree indexes."""
     return current(index.as_btree(), *others)
 
 

@@ -51,14 +51,14 @@ def _current_node(node: Any) -> Any:
             return nodes.Call(node.start, "coalesce", [node.left, node.right], is_sql_form=True)
         case nodes.Call(name="like", schema=None, args=[pattern, operand, *escape]) if len(escape) < 2:
             return nodes.Like(node.start, "like", operand, pattern, next(iter(escape), None), False)
-        case nodes.Join(right=nodes.Join() as inner) if is_nested_join(node):
+        case nodes.Join(right=nodes.Join() as inner) if _is_nested_join(node):
             return _current_node(replace(node, right=inner.left))  # The releases ignored the inner join.
         case nodes.TypeName() if node.text.endswith(">"):
             return replace(node, text=node.text.rstrip("> ") + "[]")
     return node
 
 
-def is_nested_join(node: nodes.Node) -> bool:
+def _is_nested_join(node: nodes.Node) -> bool:
     """Whether the right side of a join is a join without parentheses, unless the order makes no difference."""
     if not isinstance(node, nodes.Join) or not isinstance(inner := node.right, nodes.Join) or inner.is_parenthesized:
         return False

@@ -11,11 +11,6 @@ from exdbsql.schema.syntax.tree import walk
 
 _COMPARISONS: Final = frozenset({"=", "<>", "<", "<=", ">", ">="})
 _MATCHES: Final = frozenset(negation + op for op in ("~~", "~~*", "~", "~*", "similar to") for negation in ("", "!"))
-_FEATURES: Final = {
-    "Join.using_alias": "an alias for a join",
-    "TableFunction.columns": "a column definition list in ROWS FROM",
-    **dict.fromkeys(("Select.locks", "Values.locks", "SetOperation.locks"), "a locking clause in a view"),
-}
 _PHRASES: Final = {
     ("using", "<"): "ORDER BY ... USING",
     ("using", ">"): "ORDER BY ... USING",
@@ -34,7 +29,7 @@ def unknown_syntax(tree: nodes.Node, reader: Reader) -> Iterator[str]:
         yield "WITH before VALUES"
     for node in walk(tree):
         if (unknown := allow_list.unknown_part(node, allow_list.NODES)) is not None:
-            yield _FEATURES.get(unknown, "this syntax")
+            yield unknown
         if isinstance(node, nodes.Select) and keywords.get(node.start) == "table":
             yield "TABLE as a query"
         if isinstance(node, nodes.Operator) and keywords.get(node.start) in ("regexp", "rlike", "not"):

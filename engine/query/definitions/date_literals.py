@@ -1,6 +1,6 @@
 """Rewrites the date and time literals of a DDL statement to ISO 8601.
 
-Definitions are stored and replicated as text, and each node and session binds that text again. A literal such as
+Expressions are stored and replicated as text, and each node and session binds that text again. A literal such as
 ``'3/4/2025'`` must keep the meaning that it had under the DateStyle of its author. Only binding tells which strings are
 dates, so the statement is bound once on trial under a style that records what it reads.
 """
@@ -11,32 +11,24 @@ from dataclasses import replace
 
 from exdbsql.engine.ddl.alterations import single_steps, type_changes
 from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.query.binder.definitions import check_view, new_expression
+from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.engine.query.definitions.expression_checks import check_definitions
 from exdbsql.engine.query.definitions.row_functions import change_function
-from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.parser.nesting import deeply
-from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
-from exdbsql.schema.ddl.constraints import skip_expression
+from exdbsql.schema.base.tokens import Token, TokenKind, scan
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import DataError, Error
-from exdbsql.schema.model.ddl_actions import AddColumn, SetType
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.types.datetime_types import ISO_ONLY_HINT
 from exdbsql.schema.types.sql_types import TEXT, TIME, TIMESTAMPTZ, array_of
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.array import Array
 
 _TEXTS = array_of(TEXT)
 _RANGES = re.compile(r"[\s{]*+[\[(][^,]*+,.*[\])][\s}]*+", re.DOTALL)
 _BOUND = re.compile(r'[^\[\](){},"]+')
-_TYPE_CLAUSE = re.compile(r"\balter (?>column )?+\S+ (set data )?type ")
 
 
 def with_iso_dates(text: str, dictionary: Dictionary) -> str:
@@ -45,8 +37,6 @@ def with_iso_dates(text: str, dictionary: Dictionary) -> str:
     Raises:
         DataError: a literal is not valid under that style. Other errors are left to the execution of the statement.
     """
-    if date_style.current.get().zone is not None:
-        text = _adding_in_zone(_converting_in_zone(text, dictionary), dictionary)
     trial: dict[Token, str] = {}
     taken: set[str] = set()
     arrays: dict[Token, Array] = {}
@@ -76,83 +66,6 @@ def with_iso_dates(text: str, dictionary: Dictionary) -> str:
         if (spelled := map_array(array, lambda value: spellings.get(value, value))) != array:
             spellings[trial[token]] = _TEXTS.format(spelled)
     return _with_strings(text, {token: spellings[value] for token, value in trial.items() if value in spellings})
-
-
-def converting_in_session(text: str, statement: DdlStatement, error: DataError) -> str | None:
-    """Another text for an ``ALTER ... TYPE ... USING`` that failed on rows with non-ISO dates; None for anything else.
-
-    Its expression mentions the clock. The session therefore computes the new values, under its own DateStyle, and
-    they are replicated as rows (:mod:`exdbsql.engine.ddl.new_columns`).
-    """
-    match statement:
-        case AlterTable(actions=(SetType(using=str(using)),)) if error.hint == ISO_ONLY_HINT:
-            end = next(token.end for token in scan(text) if token.is_word("using"))
-            return f"{text[:end]} {_in_session(using)}"
-    return None
-
-
-def _in_session(expression: str) -> str:
-    return f"CASE WHEN now() IS NOT NULL THEN {expression} END"
-
-
-def _converting_in_zone(text: str, dictionary: Dictionary) -> str:
-    """Make the session compute each ``ALTER ... TYPE`` whose result depends on its time zone."""
-    with suppress(Error):
-        match parse_ddl(text, dictionary.all_types):
-            case [AlterTable(name=name, actions=actions)] if name in dictionary.tables:
-                changes = [action for action in actions if isinstance(action, SetType)]
-                for action, tokens in reversed(list(zip(changes, _type_clauses(text), strict=False))):
-                    using = action.using or quote_name(action.name)
-                    context, node, value = new_expression(using, dictionary, dictionary.tables[name], 1, "ALTER TABLE")
-                    if depends_on_zone(assigned(context, node, value, action.type.unconstrained, action.name)):
-                        end = tokens[-1].end
-                        start = next((token.start for token in tokens if token.is_word("using")), end)
-                        text = f"{text[:start]} USING {_in_session(using)}{text[end:]}"
-    return text
-
-
-def _adding_in_zone(text: str, dictionary: Dictionary) -> str:
-    """Make the session fill each new column whose default depends on its time zone, and then restore the default."""
-    with suppress(Error):
-        match parse_ddl(text, dictionary.all_types):
-            case [AlterTable(name=name, actions=actions)] if name in dictionary.tables:
-                for action, tokens in reversed(list(zip(actions, _clauses(text), strict=False))):
-                    if not isinstance(action, AddColumn) or (default := action.column.default) is None:
-                        continue
-                    column = action.column
-                    if action.if_not_exists and dictionary.tables[name].has_column(column.name):
-                        continue
-                    context, node, value = new_expression(default, dictionary, None, 1, "DEFAULT")
-                    if depends_on_zone(assigned(context, node, value, column.type.unconstrained, column.name)):
-                        at = next(
-                            i for i, t in enumerate(tokens) if t.is_word("default") and not tokens[i - 1].is_word("set")
-                        )
-                        start, end = skip_expression(TokenReader(text, tokens[at + 1 :]))
-                        last, restore = tokens[-1].end, f"ALTER COLUMN {quote_name(column.name)} SET DEFAULT {default}"
-                        text = f"{text[:start]}({_in_session(default)}){text[end:last]}, {restore}{text[last:]}"
-    return text
-
-
-def _clauses(text: str) -> list[list[Token]]:
-    """The tokens of each action of an ALTER TABLE."""
-    clauses: list[list[Token]] = [[]]
-    depth = 0
-    for token in tokenize(text)[2:]:
-        depth += (token.is_symbol("(") or token.is_symbol("[")) - (token.is_symbol(")") or token.is_symbol("]"))
-        if depth == 0 and (token.is_symbol(",") or token.is_symbol(";")):
-            clauses.append([])
-        else:
-            clauses[-1].append(token)
-    return clauses
-
-
-def _type_clauses(text: str) -> list[list[Token]]:
-    """The tokens of each action that changes a column's type."""
-    return [
-        clause
-        for clause in _clauses(text)
-        if _TYPE_CLAUSE.search(" ".join(token.value if token.kind is TokenKind.WORD else "_" for token in clause))
-    ]
 
 
 def may_have_styled_dates(text: str) -> bool:

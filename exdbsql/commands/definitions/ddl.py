@@ -18,12 +18,10 @@ from exdbsql.engine.ddl.table_locks import (
     sequence_locks,
 )
 from exdbsql.engine.ddl.temporary import for_temporary, split_drop
-from exdbsql.engine.query.definitions.date_literals import converting_in_session
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.ownership import authorize_ddl
-from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import ConflictError, DataError, Error, NotSupportedError, OperationalError
+from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDatabase,
@@ -39,18 +37,6 @@ from exdbsql.schema.model.ddl_statements import (
 
 def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
     """Run a DDL statement. In autocommit it is a transaction like any other."""
-    try:
-        _execute(session, database, ddl)
-    except DataError as error:
-        text = converting_in_session(ddl.text, ddl.statement, error)
-        if text is None:
-            raise
-    else:
-        return
-    _execute(session, database, DdlText(text, parse_ddl(text, session.dictionary.all_types)[0]))
-
-
-def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
     if isinstance(ddl.statement, SetSchema) and is_temporary_name(ddl.statement.name):
         raise NotSupportedError("cannot move objects into or out of temporary schemas")
     if isinstance(ddl.statement, CreateTableLike):
