@@ -268,7 +268,7 @@ class ClusterNode:
         self._listener.put(Request(lambda request: self._runtime.proposals.give_up(submission, why)))
 
     def ask(self, command: bytes) -> object:
-        """Like `submit`, for a thread that may receive an asynchronous exception.
+        """Like `submit`, for a caller in the middle of a statement.
 
         No other thread's wakeup depends on it. Errors are returned, not raised.
 

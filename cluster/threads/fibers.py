@@ -57,23 +57,8 @@ class Awaited(Protocol):
         ...
 
 
-class Cancellable(Protocol):
-    """The state of a statement that other threads cancel by raising an exception in `thread`."""
-
-    thread: int
-
-    def shield(self) -> None:
-        """Replace `thread`, so that no exception arrives."""
-        ...
-
-
 class Fiber(greenlet):
-    """One greenlet. Used only in its event loop's thread.
-
-    Attributes:
-        cancellation: that of the session whose statements the fiber runs. With it, the fiber may wait in the middle of
-            a statement, because an exception that is meant for the statement cannot hit the loop.
-    """
+    """One greenlet. Used only in its event loop's thread."""
 
     def __init__(self, fibers: "Fibers", *, is_detached: bool = False) -> None:
         super().__init__(self._live_detached if is_detached else self._live)
@@ -86,7 +71,6 @@ class Fiber(greenlet):
         self.problem: BaseException | None = None
         self.waits_for: Awaited | None = None
         self.deadline = inf
-        self.cancellation: Cancellable | None = None
         self.demand: Awaitable[Any] | None = None
         self.future: asyncio.Future[None] | None = None
 
@@ -109,12 +93,11 @@ class Fiber(greenlet):
                 work(argument)
             except GreenletExit:
                 raise
-            except BaseException:  # a late cancellation must not end the event loop
+            except BaseException:  # it must not end the event loop
                 log.exception("internal error in a fiber")
             if len(idle) >= MAX_IDLE:
                 return
             del work, argument
-            self.cancellation = None
             idle.append(self)
             work, argument = self.parent.switch()  # type: ignore[union-attr]
 
@@ -143,11 +126,7 @@ class Fiber(greenlet):
 
     def wait_for(self, awaited: Awaited, timeout_s: float | None = None) -> bool:
         """Suspend the fiber until the result is available. Return False after `timeout_s`."""
-        fibers, cancellation = self.fibers, self.cancellation
-        if cancellation is not None and cancellation.thread == fibers.thread:
-            with _shielded(self):
-                return self.wait_for(awaited, timeout_s)
-        now = time.monotonic()
+        fibers, now = self.fibers, time.monotonic()
         self.deadline = end = inf if timeout_s is None else now + timeout_s
         self.waits_for = awaited
         fibers.waiting.add(self)
@@ -205,13 +184,13 @@ class Fibers:
         self._post = poster(loop)
         self._threads: ThreadPoolExecutor | None = None
 
-    def begin(self, work: Callable[[T], object], argument: T, cancellation: Cancellable | None = None) -> None:
+    def begin(self, work: Callable[[T], object], argument: T) -> None:
         """Run ``work(argument)`` in a detached fiber until it ends or waits. An exception is logged.
 
         The caller must not be a fiber, because greenlet rejects a cycle of parents.
         """
         fiber = self.idle_detached.pop() if self.idle_detached else self._new(is_detached=True)
-        fiber.parent, fiber.cancellation = getcurrent(), cancellation
+        fiber.parent = getcurrent()
         fiber.switch(work, argument)
 
     async def run(self, work: Callable[[], T]) -> T:
@@ -375,39 +354,25 @@ def sleep(seconds: float) -> None:
 
 
 def within_statement(work: Callable[[], T]) -> T:
-    """Call a function that waits in the middle of a statement. A fiber without a `cancellation` blocks its thread."""
+    """Call a function that waits in the middle of a statement. A fiber in the application's loop blocks that loop."""
     fiber = current()
-    return work() if fiber is None or fiber.cancellation is not None else cast(T, greenlet(work).switch())
+    return work() if fiber is None or fiber.is_detached else cast(T, greenlet(work).switch())
 
 
 def holding(lock: "threading.Lock") -> AbstractContextManager[object]:
     """Return what holds a lock under which :func:`within_statement` is called."""
     fiber = current()
-    return lock if fiber is None or fiber.cancellation is None else _held_by(fiber, lock)
+    return lock if fiber is None or not fiber.is_detached else _held_by_fiber(lock)
 
 
 @contextmanager
-def _held_by(fiber: Fiber, lock: "threading.Lock") -> Iterator[None]:
-    with _shielded(fiber):
-        while not lock.acquire(False):
-            sleep(LOCK_POLL_S)
-        try:
-            yield
-        finally:
-            lock.release()
-
-
-@contextmanager
-def _shielded(fiber: Fiber) -> Iterator[None]:
-    cancellation, thread = fiber.cancellation, fiber.fibers.thread
-    if cancellation is None or cancellation.thread != thread:
-        yield
-        return
-    cancellation.shield()
+def _held_by_fiber(lock: "threading.Lock") -> Iterator[None]:
+    while not lock.acquire(False):
+        sleep(LOCK_POLL_S)
     try:
         yield
     finally:
-        cancellation.thread = thread
+        lock.release()
 
 
 def offload(work: Callable[[], T], threads: Executor | None = None) -> T:

@@ -26,6 +26,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import Error
 
 B = TypeVar("B", bound=Build)
@@ -261,6 +262,7 @@ class Rehearsal(Builder):
                 if not kept.step():
                     return
             builds.progress = kept.subject, kept.build.done, kept.build.total
+            give_way()
             self._between_steps()
             if self._pacing is not None and kept not in self._used:
                 self._pacing.pause()

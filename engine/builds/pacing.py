@@ -8,6 +8,7 @@ from time import monotonic, sleep, thread_time
 from typing import Final, Protocol
 
 from exdbsql.engine.builds.slices import SLICE_S
+from exdbsql.schema.base.preemption import give_way
 
 BUSY_S: Final = 0.5
 """The database counts as busy for this long after a commit."""
@@ -30,6 +31,7 @@ class Pacing:
 
     def pause(self) -> None:
         """Sleep if the database is busy and a slice of work has been done. The caller holds no lock."""
+        give_way()
         if self._database.head != self._head:
             self._head, self._busy_until = self._database.head, monotonic() + BUSY_S
         if monotonic() < self._busy_until and thread_time() - self._resumed >= SLICE_S:

@@ -10,6 +10,7 @@ from time import thread_time
 from typing import Any, Final, TypeVar
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.steps import Steps
 
 T = TypeVar("T")
@@ -34,6 +35,7 @@ def time_slices(count: int) -> Iterator[slice]:
     """Divide `count` items into slices that each take the caller about `SLICE_S` of processor time."""
     start, size = 0, FIRST_ROWS
     while start < count:
+        give_way()
         began = thread_time()
         yield slice(start, min(start + size, count))
         start += size

@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.version_vectors import Dot, covers
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ConflictError
 
@@ -55,6 +56,7 @@ class KeyRanges:
                 if not self._exchange.is_installing:
                     return read()
             sleep(_POLL_S)
+            give_way()
 
     def sample_keys(self, step: int) -> list[Key]:
         """Every `step`th key, in order. Commits may run meanwhile."""

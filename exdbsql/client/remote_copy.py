@@ -10,7 +10,7 @@ from typing import Any, Final
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, ColumnInfo
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError, ProtocolError
+from exdbsql.schema.errors import InternalError, ProgrammingError, ProtocolError
 from exdbsql.schema.types import codec
 
 PART: Final = 128 * 1024
@@ -36,7 +36,7 @@ class RemoteCopyIn:
     def _send(self, operation: str, *arguments: Any) -> Any:
         if self._is_cancelled:
             self.abort("cancelled")
-            raise OperationalError(StatementCancelled.message, sqlstate=states.QUERY_CANCELED)
+            raise StatementCancelled.error()
         return self._ask(operation, *arguments)
 
     def write(self, data: bytes | str) -> None:

@@ -123,9 +123,6 @@ class CommandCoordination(Protocol):
     def lock_deferred(self, transaction: Transaction) -> None:
         """Take the row locks of the deferred checks."""
 
-    def begin_statement(self) -> None:
-        """Prepare for the lock requests of a statement."""
-
     def lock_table(self, store: TableStore, mode: int, waits: bool) -> bool:
         """Lock a table, or return False."""
 

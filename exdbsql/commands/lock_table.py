@@ -21,7 +21,6 @@ def lock_tables(session: CommandSession, statement: LockTables) -> None:
     privileges = ["SELECT"] if mode == ACCESS_SHARE_LOCK else []
     privileges += ["INSERT"] if mode <= ROW_EXCLUSIVE_LOCK else []
     privileges += ["UPDATE", "DELETE", "TRUNCATE"]
-    session.coordination.begin_statement()
     transaction, dictionary = block.transaction, session.engine.dictionary
     for name, text in statement.tables:
         for store in _tables_of(session, name, text, privileges):

@@ -53,10 +53,7 @@ class Workers:
             self._grow()
 
     def set_exempt(self, task: object, is_exempt: bool) -> None:
-        """Set whether a running task is exempt from the limit. A surplus thread ends after its next task.
-
-        The call is idempotent, so a cancellation that interrupts it cannot change the limit for good.
-        """
+        """Set whether a running task is exempt from the limit. A surplus thread ends after its next task."""
         with self._lock:
             if is_exempt:
                 self._exempt.add(task)
@@ -75,7 +72,7 @@ class Workers:
         while (work := self._queue.get()) is not None:
             try:
                 work()
-            except BaseException:  # a cancellation that comes late, too
+            except BaseException:
                 log.exception("%s: a bug", self._name)
             del work  # what it holds must not live until the next one comes
             with self._lock:

@@ -27,7 +27,7 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import early_data
 from exdbsql.replication.peer_builds import POLL_S, Announcement, AppliedLog
-from exdbsql.schema.base.preemption import blocking
+from exdbsql.schema.base.preemption import blocking, give_way
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -107,6 +107,7 @@ def _wait_for_members(announcement: Announcement, rehearsal: Rehearsal, builds: 
         while awaited := announcement.poll():
             node_id, done, total = awaited[0]
             sleep(min(POLL_S, POLL_S / 20 + monotonic() - began))
+            give_way()
             rehearsal.catch_up()
             builds.progress = f"waiting for node {node_id}", done, total
 
@@ -157,8 +158,8 @@ def _in_rows(change: TableChange, done: int, total: int) -> tuple[int, int]:
 
 
 def _has_arrived(sending: early_data.Sending) -> bool:
-    while not sending.wait(POLL_S):  # a cancellation arrives only between the calls
-        pass
+    while not sending.wait(POLL_S):
+        give_way()
     return not isinstance(sending.result, Exception)
 
 

@@ -146,9 +146,8 @@ class Executor:
         self._check_not_cancelled()
         locks = self._locks
         if locks.verifies:  # a session must not act as the holder of an advisory lock that it may have lost
-            locks.begin_statement()
             try:
-                locks.confirm_advisory_locks()
+                self.session.cancellation.statement(locks.confirm_advisory_locks)
             except Error:
                 self.ending = self.ending or locks.ended_by
                 self.session.block.fail()

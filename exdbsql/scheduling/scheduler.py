@@ -23,7 +23,6 @@ from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.cluster.threads.event_loop import EventLoop
 from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.database.database import Database
 from exdbsql.scheduling.executors import SHARE, Executor, Pools
 from exdbsql.scheduling.idle_timeout import IdleTimeout
@@ -84,7 +83,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     def __init__(self, scheduler: Scheduler, session: Session) -> None:
         self._scheduler, self._fibers = scheduler, scheduler.fibers
         self._session, self._executor = session, Executor(session, scheduler.database, scheduler.pools)
-        self._cancellation, self._descriptor = session.cancellation, -1
+        self._descriptor = -1
         self._queue: deque[Input] = deque()
         self._running: Input | None = None
         self._is_running = self._is_closing = self._is_lost = self._is_plain = self._writes_directly = False
@@ -169,7 +168,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
     def _submit(self, data: Input) -> None:
         """Have input answered after all earlier input."""
         if self._may_serve and not self._is_running:
-            self._fibers.begin(self._serve, data, self._cancellation)
+            self._fibers.begin(self._serve, data)
         elif not self._is_closing:
             self._queue.append(data)
             self._run_next()
@@ -180,7 +179,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
             if self._farewell is not None:
                 self._refuse_queue(self._farewell)
             elif self._queue and self._may_serve:
-                self._fibers.begin(self._serve, self._queue.popleft(), self._cancellation)
+                self._fibers.begin(self._serve, self._queue.popleft())
             else:
                 self._read_if_room()
         if self._queue and len(self._queue) >= QUEUE_LIMIT:
@@ -211,7 +210,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
                 if not (self._queue and self._may_serve):
                     break
                 received = self._queue.popleft()
-        except (Exception, StatementCancelled):  # an internal error, which the fiber logs
+        except Exception:  # an internal error, which the fiber logs
             self.cut_off()
             self._running, self._is_running = None, False
             self._after_serving()
@@ -246,7 +245,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._session.cancel()
 
     def _interrupt(self) -> None:
-        """Cancel repeatedly until the request ends, because a statement is not cancellable in all of its phases."""
+        """Cancel repeatedly until the request ends, because the session ignores it between two statements."""
         if self._cancel_again is not None:
             self._cancel_again.cancel()
             self._cancel_again = None

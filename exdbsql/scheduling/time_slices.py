@@ -143,13 +143,11 @@ class TimeSlicer:
         self._pool.set_exempt(task, is_blocked or task.is_long)
 
     def _pause(self, task: Task) -> None:
-        """Runs at a yield point. A cancellation can arrive anywhere in it, so it takes no lock."""
-        try:
-            task.is_paused = self._has_paused = True
-            if task.is_preemptible and not self._has_ended:
-                task.wakeups.get()
-        finally:
-            task.is_paused = False
+        """Runs at a yield point."""
+        task.is_paused = self._has_paused = True
+        if task.is_preemptible and not self._has_ended:
+            task.wakeups.get()
+        task.is_paused = False
 
     def _tick(self) -> None:
         slices = 0

@@ -14,13 +14,12 @@ import itertools
 import operator
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from threading import get_ident
 from time import perf_counter
 from typing import Any
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.planning.statement_cache import SMALL_BATCH, DefinitionsChanged, PlannedStatement
-from exdbsql.common.cancellation import BUSY, StatementCancelled
+from exdbsql.common.cancellation import BUSY
 from exdbsql.common.result import Answer, Parameters
 from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS, WriteFastPath
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
@@ -283,6 +282,8 @@ class Pipeline:
         """Plan a statement if necessary, and run its general form. `has_begun`: `_before_snapshot` has run."""
         if offload is not None:
             return offload(partial(self._run_general, sql, planned, parameters, has_begun, None))
+        if not self._running.started:
+            return self._running.statement(self._run_general, sql, planned, parameters, has_begun, None)
         timer = self._timer
         timer.started = started = (has_begun and timer.started) or perf_counter()
         while True:
@@ -323,11 +324,6 @@ class Pipeline:
                 outcome = self._execute(planned, run, values, call, has_begun)
             finally:
                 running.thread = BUSY
-                if running.requested:
-                    try:
-                        running.settle()
-                    except StatementCancelled:
-                        running.settle()
         except DefinitionsChanged:
             raise
         except BaseException as problem:
@@ -355,7 +351,7 @@ class Pipeline:
         try:
             return planned, planned.bind(parameters, call)
         except NeedsTypedPlan:
-            self._running.thread = get_ident()
+            self._running.allow()
         planned = call(planned.typed_for, parameters)
         self._running.shield()
         return planned, planned.bind(parameters, call)
@@ -393,7 +389,7 @@ class Pipeline:
         transaction = block.enter()
         if planned.dictionary is not self._plans.catalog.dictionary:
             raise DefinitionsChanged
-        self._running.thread = get_ident()
+        self._running.allow()
         if transaction.catalog is not None:
             transaction.note_reads(planned.read_tables)
         if transaction.log is not None:
@@ -407,6 +403,7 @@ class Pipeline:
             )
         if block.early is not None and planned.writes:
             block.early.after_statement(block.enter())  # a replay replaces the transaction
+        self._running.shield()
         return outcome
 
     def _execute_alone(self, planned: PlannedStatement, call: Call, values: Any, in_context: Callable[..., Any]) -> Any:
@@ -416,7 +413,7 @@ class Pipeline:
         try:
             if planned.dictionary is not self._plans.catalog.dictionary:
                 raise DefinitionsChanged
-            running.thread = get_ident()
+            running.allow()
             outcome = (
                 in_context(locks.run_planned, planned, transaction, call, values, True)
                 if locks.waits and planned.writes
@@ -444,11 +441,6 @@ class Pipeline:
             raise
         finally:
             running.thread = BUSY
-            if running.requested:
-                try:
-                    running.settle()
-                except StatementCancelled:
-                    running.settle()
             if self._block.transaction is not None:
                 self._block.rollback(keeps_locks=starts_over)
             if transaction.is_open:

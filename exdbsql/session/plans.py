@@ -6,7 +6,6 @@ temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog and
 
 from collections.abc import Callable
 from contextlib import suppress
-from threading import get_ident
 from typing import Any, Final
 
 from exdbsql.commands.configuration.settings import Settings
@@ -241,7 +240,7 @@ class SessionPlans:
         keep = has_waited or not self._database.is_joining
         self.follow_ddl()
         running, dictionary = self._guard.running, self.catalog.dictionary
-        running.thread = get_ident()
+        running.allow()
         try:
             found = self._prepare(sql, keep, parameters)
             if isinstance(found, WITH_NAMES):

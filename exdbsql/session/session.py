@@ -288,14 +288,11 @@ class Session:
         return self._running
 
     def cancel(self) -> None:
-        """Stop the statement that runs now, from another thread; a COPY also between two parts of its data, a SCATTER or GATHER until its
-        outcome is sought, and a barrier."""
+        """From another thread, stop the current statement, COPY, undecided exchange or barrier."""
         copying = self.copying
         if copying is not None:
             copying.cancel()
-        self.streams.cancel()
         self._cluster.cancel()
-        self.block.locks.cancel()
         self._running.cancel()
 
     def begin_shutdown(self) -> bool:
@@ -480,7 +477,6 @@ class Session:
         memory_bytes = memory_kb * 1024 or self._database.watch.default_work_memory(self.engine.memory_limit)
         limits = Limits(timeout_ms / 1000 if timeout_ms else None, memory_bytes)
         self._database.watch.set(self._running, limits)
-        self.streams.timeout_s = limits.timeout_s
         self.history_bytes = memory_bytes if self._database.watch.budget is None else HISTORY_BYTES
 
     def notice(self, text: str, level: str = "") -> None:

@@ -16,7 +16,6 @@ from typing import Any, Final
 from weakref import WeakSet
 
 from exdbsql.commands.planning.statement_cache import PlannedStatement
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Row
 from exdbsql.engine.query.replanning import Run
 from exdbsql.engine.txn.detached_reads import SnapshotPin, reader_of
@@ -26,8 +25,7 @@ from exdbsql.schema.base.decimal_context import NumericContext
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import room_behind
-from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error
-from exdbsql.session.limits.watchdog import StatementTimedOut
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.statement_timer import StatementTimer
 
 BATCH_ROWS: Final = 2000
@@ -120,12 +118,10 @@ class Streams:
     Attributes:
         is_enabled: whether an answer may lack rows. Only a caller that fetches the rest may set this.
         is_sending: whether the current statement is still delivering a stream to the client.
-        timeout_s: `statement_timeout`, or None.
     """
 
     def __init__(self, guard: ConcurrencyGuard, timer: StatementTimer) -> None:
-        self.is_enabled = self.is_sending = self._is_cancelled = False
-        self.timeout_s: float | None = None
+        self.is_enabled = self.is_sending = False
         self._guard, self._timer = guard, timer
         self._open: WeakSet[RowStream] | None = None
 
@@ -166,15 +162,11 @@ class Streams:
 
     def begin_sending(self) -> None:
         """Keep the statement active and cancellable between its batches."""
-        self._is_cancelled, self.is_sending = False, True
-
-    def cancel(self) -> None:
-        """Make the next `check_sending` fail, from any thread."""
-        self._is_cancelled = True
+        self.is_sending, self._guard.running.started = True, self._timer.started or perf_counter()
 
     def may_pause(self) -> bool:
-        """Whether a statement is sending and has not been cancelled. Its thread then holds no lock at a yield point."""
-        return self.is_sending and not self._is_cancelled
+        """Whether a statement is sending. Its thread then holds no lock at a yield point."""
+        return self.is_sending
 
     def check_sending(self) -> None:
         """Raise 57014 if the sending statement is cancelled or has timed out. As in PostgreSQL, the client's delays count."""
@@ -182,16 +174,12 @@ class Streams:
             return
         if preempted:
             give_way()
-        if self._is_cancelled:
-            raise as_error(StatementCancelled())
-        started = self._timer.started
-        if self.timeout_s is not None and started and perf_counter() - started >= self.timeout_s:
-            raise as_error(StatementTimedOut())
+        self._guard.running.check()
 
     def end_sending(self, sql: str) -> None:
         """End the sending statement, if there is one."""
         if self.is_sending:
-            self.is_sending = False
+            self.is_sending, self._guard.running.started = False, 0.0
             self._timer.end_stream(sql)
 
     def close(self) -> None:

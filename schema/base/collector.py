@@ -3,8 +3,6 @@
 A full collection stops all threads while it visits the imported modules and every entry of the large indexes. A thread
 of the server therefore runs the full collections, and freezes what has survived a slow one (`gc.freeze`). Later ones
 pass over it. A frozen cycle can become garbage, so one collection visits everything again after several freezes.
-
-`gc.callbacks` would need no thread, but Python drops a cancellation that arrives in a callback.
 """
 
 import gc

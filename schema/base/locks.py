@@ -1,4 +1,4 @@
-"""Locks that a ``with`` statement releases even when a cancellation or Ctrl-C interrupts it.
+"""Locks that a ``with`` statement releases even when Ctrl-C interrupts it.
 
 Python 3.14 can deliver an asynchronous exception after a C ``__enter__`` method has returned and before the block is
 protected. The lock then stays held (https://github.com/python/cpython/issues/148874). Other versions get plain locks.
@@ -9,6 +9,8 @@ import threading
 from itertools import repeat
 from operator import attrgetter
 from typing import Any, Final, cast
+
+from exdbsql.schema.base.preemption import unpatched
 
 _WITH_CAN_LEAK: Final = sys.version_info[:2] == (3, 14)
 
@@ -41,9 +43,9 @@ class _GuardedLock:
     __exit__ = _ExitMethod(attrgetter("_exit"))
 
 
-def new_lock() -> threading.Lock:
-    """Create a replacement for ``threading.Lock()``."""
-    lock = threading.Lock()
+def new_lock(*, is_native: bool = False) -> threading.Lock:
+    """Create a replacement for ``threading.Lock()``. A native lock ignores gevent's patch."""
+    lock: threading.Lock = unpatched("_thread", "allocate_lock")() if is_native else threading.Lock()
     return cast("threading.Lock", _GuardedLock(lock)) if _WITH_CAN_LEAK else lock
 
 

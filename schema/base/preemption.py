@@ -1,16 +1,28 @@
-"""Lets a scheduler pause a thread that computes, and tells the scheduler which threads only wait.
+"""Yield points, at which a statement can be paused or cancelled.
 
-Python cannot suspend a thread from outside. Long loops therefore contain a yield point, ``if preempted: give_way()``.
-It costs a few nanoseconds while no thread is asked to pause. :mod:`exdbsql.scheduling.time_slices` is the scheduler.
+Every loop whose length depends on data contains ``if preempted: give_way()``, or iterates over `yielding`. A yield
+point costs a few nanoseconds while nothing is requested. :mod:`exdbsql.scheduling.time_slices` requests pauses, and
+:mod:`exdbsql.common.cancellation` requests stops.
 """
 
+import sys
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from typing import Final
+from importlib import import_module
+from itertools import chain, islice
+from operator import length_hint
+from typing import Any, Final, TypeVar
 
-preempted: Final[dict[int, Callable[[], None]]] = {}
-"""By thread ID, the function that the thread must call at its next yield point."""
+T = TypeVar("T")
+
+STRIDE: Final = 1024
+"""The number of items between two yield points of `yielding`."""
+
+preempted: Final[dict[object, Callable[[], None]]] = {}
+"""The pending requests. A thread ID maps to the function that this thread calls at its next yield point."""
+
+_checks: Final[set[Callable[[], None]]] = set()
 
 current: Final = threading.local()
 """In a scheduled thread, ``current.on_blocking`` is called with True before a wait and with False after it."""
@@ -22,11 +34,47 @@ def is_scheduled() -> bool:
 
 
 def give_way() -> bool:
-    """Pause if the scheduler has asked this thread to. Returns True, so that a comprehension can use it as a filter."""
+    """Pause or raise, if that has been requested. Returns True, so that a comprehension can use it as a filter."""
     pause = preempted.pop(threading.get_ident(), None)
     if pause is not None:
         pause()
+    if _checks:
+        for check in list(_checks):
+            check()
     return True
+
+
+def yielding(items: Iterable[T]) -> Iterable[T]:
+    """The items, for one pass with yield points. It adds no Python code per item, and does not read ahead."""
+    if preempted:
+        give_way()
+    return items if length_hint(items, STRIDE) < STRIDE else chain.from_iterable(_strides(iter(items)))
+
+
+def _strides(items: Iterator[T]) -> Iterator[Iterable[T]]:
+    for first in items:
+        yield (first,)
+        yield islice(items, STRIDE)
+        if preempted:
+            give_way()
+
+
+def add_check(check: Callable[[], None]) -> None:
+    """Have the yield points of all threads call `check`."""
+    preempted[check] = check
+    _checks.add(check)
+
+
+def remove_check(check: Callable[[], None]) -> None:
+    """Undo `add_check`."""
+    _checks.discard(check)
+    preempted.pop(check, None)
+
+
+def unpatched(module: str, name: str) -> Any:
+    """An object of the standard library without gevent's patch, whose threads cannot run beside a computation."""
+    monkey = sys.modules.get("gevent.monkey")
+    return getattr(import_module(module), name) if monkey is None else monkey.get_original(module, name)
 
 
 def blocking() -> AbstractContextManager[None]:

@@ -15,6 +15,7 @@ from typing import Any, Final, ParamSpec, TypeVar
 from greenlet import getcurrent, greenlet
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
 
 MOST_NESTED: Final = 1000
@@ -47,11 +48,14 @@ def too_complex() -> OperationalError:
 def recursive(function: Callable[P, T], levels: int = 1) -> Callable[P, T]:
     """Let `function` recurse beyond the recursion limit. One function in each cycle of calls needs this decorator.
 
-    A call counts as `levels` levels of about eight frames each. Beyond `MAX_LEVELS` it raises RecursionError.
+    A call is a yield point, and counts as `levels` levels of about eight frames each. Beyond `MAX_LEVELS` it raises
+    RecursionError.
     """
 
     @wraps(function)
     def call(*arguments: P.args, **options: P.kwargs) -> T:
+        if preempted:
+            give_way()
         outer = _depth.level
         try:
             _depth.level = inner = outer + levels

@@ -3,6 +3,8 @@
 from collections.abc import Generator
 from typing import Final, TypeAlias, TypeVar, cast
 
+from exdbsql.schema.base.preemption import give_way
+
 T = TypeVar("T")
 
 Steps: TypeAlias = Generator[int, None, T]
@@ -20,5 +22,6 @@ def run_steps(steps: Steps[T]) -> T:
     try:
         while True:
             next(steps)
+            give_way()
     except StopIteration as end:
         return cast(T, end.value)

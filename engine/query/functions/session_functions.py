@@ -11,6 +11,7 @@ from zoneinfo import ZoneInfo
 from exdbsql.engine.query.functions import monitoring_functions
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.schema.base.outside_data import zone_names
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, INTEGER, INTERVAL, TEXT, TIMESTAMPTZ, UUID, array_of
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import Interval
@@ -49,6 +50,7 @@ def _sleep(transaction: Any, time: float | Interval | datetime) -> str:
     with nullcontext() if session is None else session.blocking():
         while (remaining := end - monotonic()) > 0:
             sleep(min(remaining, _SLICE_S))
+            give_way()
     return ""
 
 

@@ -18,13 +18,13 @@ from typing import Any, Final
 import regex
 
 from exdbsql.engine.query.runtime import search_worker
-from exdbsql.schema.base.preemption import blocking, is_scheduled
+from exdbsql.schema.base.preemption import blocking, give_way, is_scheduled
 
 MAX_PROCESSES: Final = min(4, os.cpu_count() or 1)
 """The limit for the clients of a server. Other threads do not wait, because one of them applies the cluster's log."""
 _POLL_S: Final = 0.05
 _queue: Final[dict[int, None]] = {}
-"""The threads that have or want a child, in order. Unlike a semaphore, it stays correct after any cancellation."""
+"""The threads that have or want a child, in order."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,6 +74,7 @@ def search_in_child(
             _queue[get_ident()] = None
             while is_scheduled() and get_ident() not in list(_queue)[:MAX_PROCESSES]:
                 sleep(_POLL_S)
+                give_way()
             spans, used_s = pickle.loads(_run_worker(request))
         finally:
             _queue.pop(get_ident(), None)
@@ -90,7 +91,8 @@ def _run_worker(request: bytes) -> bytes:
             child.stdin.write(request)
             output = None
             while output is None:
-                with suppress(subprocess.TimeoutExpired):  # a cancellation arrives only between two waits
+                give_way()
+                with suppress(subprocess.TimeoutExpired):
                     output, _ = child.communicate(timeout=_POLL_S)
         finally:
             child.kill()

@@ -233,7 +233,7 @@ class Settings:
             undone = values if restricted and self.values is not values else None
             try:
                 self._act(*outer, undone)
-            except BaseException:  # a cancellation must not leave the session with the other role
+            except BaseException:  # Ctrl-C must not leave the session with the other role
                 self._act(*outer, undone)
                 raise
 

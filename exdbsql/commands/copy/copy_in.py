@@ -34,7 +34,6 @@ from exdbsql.schema.errors import (
     Error,
     IntegrityError,
     NotSupportedError,
-    OperationalError,
     ProgrammingError,
 )
 from exdbsql.schema.model.table import Column, Identity, Table
@@ -92,7 +91,7 @@ class CopyIn:
     def _carry_out(self, work: Callable[..., T], *arguments: Any) -> T:
         if self._is_cancelled:
             self.abort("cancelled")
-            raise OperationalError(StatementCancelled.message, sqlstate=states.QUERY_CANCELED)
+            raise StatementCancelled.error()
         made: T = self._session.run_cancellable(work, *arguments)
         return made
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged
-from exdbsql.common.cancellation import BUSY, Cancellation, StatementCancelled
+from exdbsql.common.cancellation import BUSY, Cancellation, StatementCancelled, executing
 from exdbsql.common.forking import hint_after_fork
 from exdbsql.common.result import Answer
 from exdbsql.engine.query.codegen.function import with_exact_numerics
@@ -41,17 +41,16 @@ class ConcurrencyGuard:
     """
 
     def __init__(self, block: TransactionBlock, running: Cancellation, *, in_cluster: bool) -> None:
-        self.date_style = DEFAULT
         self.running = running
         self.reentered_by = 0
         self._block = block
-        self.in_own_context: Callable[..., Any] = with_exact_numerics(Context()).run
+        self.use_date_style(DEFAULT)
         self.redact: Callable[[Error], None] = lambda error: None
         self._in_cluster = in_cluster
         self._decimal_context = SessionContext()
 
     def run_guarded(self, work: Callable[[Any, Any], Any], first: Any, second: Any) -> Any:
-        """Run ``work(first, second)`` as what the session does now; it says itself where it can be cancelled. An error fails the transaction.
+        """Run ``work(first, second)`` as the session's operation. An error fails the transaction.
 
         Raises:
             InterfaceError: the session is closed, or does something else already.
@@ -64,19 +63,11 @@ class ConcurrencyGuard:
                 try:
                     return work(first, second)
                 finally:
-                    running.shield()
+                    running.thread = BUSY
             self.check_may_start()
         running.thread = BUSY
         try:
-            try:
-                return self.in_callers_context(work, first, second)
-            finally:
-                running.thread = BUSY  # nothing is delivered after this
-                if running.requested:
-                    try:
-                        running.settle()
-                    except StatementCancelled:  # it came too late, or while another error was on its way
-                        running.settle()
+            return running.statement(self.in_callers_context, work, first, second)
         except BaseException as problem:
             self.fail(problem)
             raise
@@ -85,14 +76,12 @@ class ConcurrencyGuard:
 
     def reentered(self, work: Callable[[], Answer]) -> Answer:
         """Run a utility statement of a routine. As at the top level, it says itself where it can be cancelled."""
-        running = self.running
-        thread, outer = running.thread, self.reentered_by
+        outer = self.reentered_by
         try:
-            running.shield()
             self.reentered_by = get_ident()
-            return work()
+            return self.running.shielded(work)
         finally:
-            self.reentered_by, running.thread = outer, thread
+            self.reentered_by = outer
 
     @property
     def is_reentered(self) -> bool:
@@ -104,6 +93,7 @@ class ConcurrencyGuard:
         self._decimal_context.host = getcontext()
         variables = copy_context()
         variables.run(setcontext, self._decimal_context)
+        variables.run(executing.set, self.running)
         if self.date_style is not current_date_style.get():
             variables.run(current_date_style.set, self.date_style)
         return variables.run(work, *arguments)
@@ -112,6 +102,8 @@ class ConcurrencyGuard:
         """Fail the transaction, and raise the SQL error for a Python exception. Ctrl-C and SystemExit stay unchanged."""
         if isinstance(problem, DefinitionsChanged):
             return
+        if self.running.thread > 0:
+            self.running.thread = BUSY
         self._block.fail()
         if isinstance(problem, Error):
             self.redact(problem)
@@ -123,15 +115,18 @@ class ConcurrencyGuard:
         self.date_style = style
         variables = with_exact_numerics(Context())  # set_config may be running in the previous one
         variables.run(current_date_style.set, style)
-        self.in_own_context = variables.run
+        variables.run(executing.set, self.running)
+        self.in_own_context: Callable[..., Any] = variables.run
 
     def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
-        """The same for work that can be cancelled throughout."""
+        """Like `run_guarded`, for work that can be cancelled throughout."""
         return self.run_guarded(self._cancellable, work, arguments)
 
     def _cancellable(self, work: Callable[..., Any], arguments: tuple[Any, ...]) -> Any:
-        self.running.thread = get_ident()
-        return work(*arguments)
+        self.running.allow()
+        result = work(*arguments)
+        self.running.shield()
+        return result
 
     def check_may_start(self) -> None:
         """Raise an error unless a statement may start."""
@@ -155,7 +150,7 @@ class ConcurrencyGuard:
             return self._block.locks.ended_by or InterfaceError(
                 "the connection is closed", sqlstate=states.CONNECTION_DOES_NOT_EXIST, hint=hint_after_fork()
             )
-        if self.running.thread == get_ident():
+        if self.running.is_caller:
             return InterfaceError(
                 "a user-defined function cannot use the connection that is executing it",
                 hint="open a separate connection for the function: db.connect()",
@@ -166,10 +161,10 @@ class ConcurrencyGuard:
 
 
 def as_error(problem: BaseException) -> Error:
-    """What is no error of ours as one."""
+    """Convert a Python exception to an SQL error."""
     match problem:
         case StatementCancelled():
-            return OperationalError(problem.message, sqlstate=problem.sqlstate, hint=problem.hint)
+            return problem.error()
         case Overflow():
             return numeric_overflow()
         case MemoryError():

@@ -1,8 +1,7 @@
 """A watchdog thread that enforces `statement_timeout` and `work_mem`.
 
 Compiled statements do not check the clock. The thread starts when a session sets a limit and stops when no session has
-one. Each statement already stores a new object in ``Cancellation.thread``. The watchdog recognizes a statement by that
-object's identity, so limits add no work to statements.
+one. It is a thread of the operating system, also under gevent. A statement stops at its next yield point.
 
 - `statement_timeout` (milliseconds, or a value such as ``'5s'``) raises 57014 up to 10% late, and at most 50 ms late. A
   long C call, such as a sort, finishes first.
@@ -16,16 +15,19 @@ In all cases the statement is rolled back and the database stays available.
 """
 
 import threading
-import time
+from contextlib import suppress
 from dataclasses import dataclass
+from math import inf
+from queue import Empty
 from typing import Final
 
-from exdbsql.common.cancellation import Cancellation, StatementCancelled
+from exdbsql.common.cancellation import Cancellation, StatementCancelled, executing
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.memory import MAKING_ROOM
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.preemption import unpatched
 from exdbsql.schema.base.size_limits import MEMORY_CHECKS
-from exdbsql.schema.errors import NotSupportedError, OperationalError
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 from exdbsql.session.limits.memory_budget import SMALL_BYTES, MemoryBudget
 from exdbsql.session.limits.process_memory import IS_MEASURABLE, page_faults, resident_bytes
@@ -36,12 +38,6 @@ _MEMORY_PAUSE_S: Final = 0.01
 _IDLE_PAUSE_S: Final = 0.025
 _LEAST_GROWTH_BYTES: Final = 16 * 2**20
 """A smaller `work_mem` would fail short statements at random, depending on the sample and on the allocator's reserves."""
-
-
-class StatementTimedOut(StatementCancelled):
-    """The statement ran longer than `statement_timeout`."""
-
-    message = "the statement was cancelled because it ran longer than statement_timeout"
 
 
 class StatementTooLarge(StatementCancelled):
@@ -86,10 +82,10 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class _Seen:
-    """A running statement, and the time and counters at which it was first seen."""
+    """A step of a running statement, and the counters at which it was first seen."""
 
-    number: int
-    since: float
+    step: int
+    started: float
     resident: int = 0
     native_thread_id: int | None = None
     own_faults: int = 0
@@ -108,20 +104,16 @@ class Watchdog:
 
     Attributes:
         budget: the memory of the node, or None. It must be set before the first session opens.
+        is_running: whether the thread exists.
     """
 
     def __init__(self) -> None:
         self.budget: MemoryBudget | None = None
         self._limits: dict[Cancellation, Limits] = {}
         self._seen: dict[Cancellation, _Seen] = {}
-        self._lock = new_lock()
-        self._changed = threading.Event()
-        self._thread: threading.Thread | None = None
-
-    @property
-    def is_running(self) -> bool:
-        """Whether the thread is there."""
-        return self._thread is not None
+        self._lock = new_lock(is_native=True)
+        self._changes = unpatched("queue", "SimpleQueue")()
+        self.is_running = False
 
     def default_work_memory(self, row_limit: int | None) -> int | None:
         """The bytes that a statement may take if `work_mem` is 0, or None for any number."""
@@ -137,6 +129,7 @@ class Watchdog:
         """
         if limits.memory_bytes is not None and not IS_MEASURABLE:
             raise NotSupportedError("work_mem is not supported on this system, which has no /proc/self/statm")
+        running.timeout_s = limits.timeout_s or inf
         if limits == Limits():  # without a lock: the collector may end a session in a thread that has it
             self._limits.pop(running, None)
             return
@@ -144,26 +137,26 @@ class Watchdog:
             return
         with self._lock:
             self._limits[running] = limits
-            if self._thread is None:
-                self._thread = threading.Thread(target=self._run, name="exdbsql statement watch", daemon=True)
-                self._thread.start()
+            if not self.is_running:
+                unpatched("_thread", "start_new_thread")(self._run, ())
+                self.is_running = True
                 MEMORY_CHECKS.append(self._check_allocation)
-        self._changed.set()
+        if self._changes.empty():
+            self._changes.put(True)
 
     def _check_allocation(self, size: int) -> None:
         """Fail the calling thread's statement before it builds a value that exceeds its memory limit or the node's."""
-        thread = threading.get_ident()
-        for running, limits in copy_of(self._limits).items():
-            if running.thread == thread and limits.memory_bytes is not None:
-                if running.limits_memory and size > limits.memory_bytes:
-                    raise StatementTooLarge
-                if size > SMALL_BYTES and self._is_scarce(resident_bytes() + size, running.command):
-                    raise NodeOutOfMemory
+        running = executing.get()
+        if running and running.is_caller and (limits := self._limits.get(running)) and limits.memory_bytes is not None:
+            if running.limits_memory and size > limits.memory_bytes:
+                raise StatementTooLarge
+            if size > SMALL_BYTES and self._is_scarce(resident_bytes() + size, running.command):
+                raise NodeOutOfMemory
 
     def check_room(self, size: int) -> None:
         """Raise 53200 if the node cannot spare so many bytes for work outside a statement."""
         if size > SMALL_BYTES and self.budget is not None and self._is_scarce(resident_bytes() + size):
-            raise OperationalError(NodeOutOfMemory.message, sqlstate=OUT_OF_MEMORY, hint=MAKING_ROOM)
+            raise NodeOutOfMemory.error()
 
     def _is_scarce(self, resident: int, command: str = "") -> bool:
         return self.budget is not None and self.budget.is_scarce(resident, command)
@@ -171,23 +164,22 @@ class Watchdog:
     def _run(self) -> None:
         idle_pause_s, counted = _LONGEST_PAUSE_S, 0
         while True:
-            is_changed = self._changed.is_set()
-            self._changed.clear()
             with self._lock:
                 limited = copy_of(self._limits)
                 if not limited:
-                    self._thread = None
+                    self.is_running = False
                     self._seen.clear()
                     MEMORY_CHECKS.remove(self._check_allocation)
                     return
-            if is_changed or len(limited) != counted:  # most of a server's sessions are idle, and must cost little
+            if len(limited) != counted:  # most of a server's sessions are idle, and must cost little
                 idle_pause_s, counted = min(limits.pause_s(False) for limits in limited.values()), len(limited)
             watched = [(running, limited[running]) for running in limited if running.thread > 0]
             self._look(watched)
-            self._changed.wait(min([idle_pause_s, *(limits.pause_s(True) for _, limits in watched)]))
+            with suppress(Empty):
+                self._changes.get(timeout=min([idle_pause_s, *(limits.pause_s(True) for _, limits in watched)]))
+                counted = 0
 
     def _look(self, watched: list[tuple[Cancellation, Limits]]) -> None:
-        now = time.monotonic()
         if self.budget is not None and IS_MEASURABLE:
             resident = self.budget.enforce()
         else:
@@ -195,18 +187,15 @@ class Watchdog:
         before, self._seen = self._seen, {}  # without sessions that are gone
         measured: dict[Cancellation, int] = {}
         for running, limits in watched:
-            number = running.thread
+            running.enforce_timeout()
+            if limits.memory_bytes is None or not resident:
+                continue
             seen = before.get(running)
-            if number <= 0:
-                continue
-            if seen is None or seen.number is not number:
-                self._seen[running] = _first_seen(number, now, resident if limits.memory_bytes is not None else 0)
-                continue
-            self._seen[running] = seen
-            if limits.timeout_s is not None and now - seen.since >= limits.timeout_s:
-                running.cancel(StatementTimedOut, number)
-            elif limits.memory_bytes is not None and seen.resident:
+            if seen is None or seen.step != running.steps:
+                seen = _first_seen(running, resident)
+            elif seen.started:
                 measured[running] = max(limits.memory_bytes, _LEAST_GROWTH_BYTES)
+            self._seen[running] = seen
         self._limit_memory(measured, resident)
 
     def _limit_memory(self, limits: dict[Cancellation, int], resident: int) -> None:
@@ -220,15 +209,14 @@ class Watchdog:
         for running, size in used.items():
             is_delete = running.command == "DELETE"
             if running.limits_memory and (total if size == largest else size) > limits[running]:
-                running.cancel(DeleteTooLarge if is_delete else StatementTooLarge, seen[running].number)
+                running.cancel(DeleteTooLarge if is_delete else StatementTooLarge, seen[running].started)
             elif size > SMALL_BYTES and self._is_scarce(resident, running.command):
-                running.cancel(DeleteTooLarge if is_delete else NodeOutOfMemory, seen[running].number)
+                running.cancel(DeleteTooLarge if is_delete else NodeOutOfMemory, seen[running].started)
         if self.budget is not None:
             self.budget.release_soon()
 
 
-def _first_seen(number: int, now: float, resident: int) -> _Seen:
-    if not resident:
-        return _Seen(number, now)
-    native_id = next((thread.native_id for thread in threading.enumerate() if thread.ident == number), None)
-    return _Seen(number, now, resident, native_id, page_faults(native_id), page_faults())
+def _first_seen(running: Cancellation, resident: int) -> _Seen:
+    step, started, ident = running.steps, running.started, running.thread
+    native_id = next((thread.native_id for thread in threading.enumerate() if thread.ident == ident), None)
+    return _Seen(step, started, resident, native_id, page_faults(native_id), page_faults())

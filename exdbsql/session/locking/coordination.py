@@ -92,15 +92,9 @@ class SessionCoordination(SessionLocks):
             if call != (method, arguments):
                 raise ConflictError("a concurrent transaction changed the arguments of a notification or advisory lock")
             return result
-        thread = running.thread
-        self.begin_statement()
-        if thread > 0:
-            running.shield()
-        result = getattr(self, method)(*arguments)
+        result = running.shielded(getattr(self, method), *arguments)
         if values.statement is not None:
             values.statement.setdefault(_CALLS, []).append(((method, arguments), result))
-        if thread > 0:
-            running.thread = thread
         self.check_cancelled()
         return result
 
@@ -139,7 +133,6 @@ class SessionCoordination(SessionLocks):
 
     def lock_tables(self, wanted: Mapping[int, int], names: Mapping[str, int]) -> None:
         """Wait for the locks of a statement on tables, then on sequences, both by id, and then on names."""
-        self.begin_statement()
         tables = self._engine.tables_by_id
         for mode in sorted(set(wanted.values()), reverse=True):
             self._lock_tables([tables[one] for one in wanted if wanted[one] == mode and one in tables], mode, True)
@@ -212,7 +205,6 @@ class SessionCoordination(SessionLocks):
         Raises:
             ConflictError: in an optimistic session, an open transaction has locks on one of the tables.
         """
-        self.begin_statement()
         if self.meets_locks and not self.waits:
             began, stores = monotonic(), [*filter(None, map(self._engine.tables_by_id.get, tables))]
             if not self._lock_tables(stores, modes.COMMIT_DDL, True):
@@ -308,7 +300,6 @@ class SessionCoordination(SessionLocks):
             self.effects.append(partial(self._owed.update, dict(self.advisory)))
             while self.advisory:
                 self.release_for_session(self._advisory_space, *self.advisory.popitem()[0])
-            self.begin_statement()
             with suppress(ClusterError):
                 self._reach_leader()
 
@@ -341,7 +332,6 @@ class SessionCoordination(SessionLocks):
         held += [self._session_request(key, mode) for key, mode in self.advisory]
         self.verifies = bool(held)
         if held:
-            self.begin_statement()
             self.enter_epoch()  # the log fences a loss after this check
             self._reach_leader()
             self.confirm_advisory_locks()
@@ -372,5 +362,9 @@ class SessionCoordination(SessionLocks):
 
     def receive(self, timeout_s: float) -> list[Notification]:
         """Wait for the next batch of notifications. A cancellation ends the wait; `statement_timeout` does not."""
-        self._is_cancelled, self._statement_ends = False, float("inf")
-        return self.notifications.wait(timeout_s, self.check_cancelled)
+        running, limit_s = self._running, self._running.timeout_s
+        try:
+            running.timeout_s = float("inf")
+            return running.statement(self.notifications.wait, timeout_s, self.check_cancelled)
+        finally:
+            running.timeout_s = limit_s

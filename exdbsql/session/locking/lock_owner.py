@@ -22,16 +22,14 @@ from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.locks.weak import WeakHolder
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.common.cancellation import Cancellation, StatementCancelled
+from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.lock_needs import Need
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
-from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
 from exdbsql.schema.model.table import REPLICATED
-from exdbsql.session.limits.watchdog import StatementTimedOut
 from exdbsql.session.locking.lock_manager import LockManager, Locks, ThinLocks
 
 POLL_S: Final = 0.05
@@ -73,7 +71,7 @@ class LockOwner:
         grants: counts the granted requests.
         postponed: the locks that an autocommit statement has left to its commit.
         ended_by: the error with which the loss of a lock has ended the session, or None.
-        lock_timeout_s, statement_timeout_s: the settings, or infinity.
+        lock_timeout_s: the setting, or infinity.
     """
 
     # Every statement with waiting locks reads these attributes, and slots are faster than a large dictionary.
@@ -104,10 +102,9 @@ class LockOwner:
         self.postponed: Sequence[LockRequest] = ()
         self._backoff = self._eager_statements = 0
         self.ended_by: Error | None = None
-        self.lock_timeout_s = self.statement_timeout_s = inf
+        self.lock_timeout_s = inf
         self._engine, self._running = engine, running
-        self._is_cancelled = self.in_routine = False
-        self._statement_ends = inf
+        self.in_routine = False
         self._journal: list[tuple[Locks, LockRequest]] = []
         self._held: dict[tuple[Space, int], set[Hashable]] = {}
         self._used: set[Locks] = set()
@@ -117,18 +114,6 @@ class LockOwner:
         self.weak, self.contested = self._holder.entries, manager.weak.contested
         self.on_wait: Callable[[], None] = lambda: None
         self.while_waiting: Callable[[], None] | None = None
-
-    def begin_statement(self) -> None:
-        """Call this before a statement's first request."""
-        if self.in_routine:
-            return
-        self._is_cancelled = False
-        if self.statement_timeout_s != inf or self._statement_ends != inf:
-            self._statement_ends = monotonic() + self.statement_timeout_s
-
-    def cancel(self) -> None:
-        """End the current statement's wait. Callable from any thread."""
-        self._is_cancelled = True
 
     def holds(self, space: Space, key: Hashable, mode: int) -> bool:
         """Whether the transaction has acquired a key in exactly this mode."""
@@ -141,7 +126,6 @@ class LockOwner:
             return
         client = cluster.client
         if client.epoch == NO_EPOCH or client.has_ended(client.epoch):
-            self.begin_statement()
             with suppress(ClusterError):
                 cluster.require_quorum()
                 self._reach_leader()
@@ -179,7 +163,6 @@ class LockOwner:
         self.weak[wanted] = None
         if not self.contested:
             return True
-        self.begin_statement()
         tables = frozenset(lock for lock in wanted if not self._is_sequence(lock[0]))
         if tables != wanted and (requests := self.manager.weak.to_request(self._holder, tables)):
             # The holder of a table may go on to alter its sequence, so the statement must wait without that lock.
@@ -223,7 +206,7 @@ class LockOwner:
                     if local.thin.setdefault(need[0], own) is not own:
                         return False
                     own.needs.append(need)
-            except BaseException:  # a cancelled routine must not leave a lock behind
+            except BaseException:  # Ctrl-C must not leave a lock behind
                 if need is not None and local.thin.get(need[0]) is own:
                     own.needs.append(need)
                 raise
@@ -331,15 +314,12 @@ class LockOwner:
 
     def call_sequence_server(self, cluster: LockCalls, wanted: SequenceCall) -> Any:
         """Return the leader's answer, and keep the locks that come with it. Errors are those of `acquire`."""
-        running, thread = self._running, self._running.thread
         awaited = LockRequest(self.owner, _NO_LOCK, (), PROBE, False)
         if wanted.locks or wanted.spaces:
             self.active = True
             self._used.add(cluster)
         try:
-            if thread > 0:
-                running.shield()  # the call may use the node's replica and connections
-            call = cluster.call(wanted)
+            call = self._running.shielded(cluster.call, wanted)  # it may run the node's replica
             result: Any = call.result if isinstance(call.result, tuple) else self._wait(cluster, awaited, call)
         except BaseException:
             for part in (awaited, *wanted.locks):
@@ -351,8 +331,6 @@ class LockOwner:
         self._record(cluster, requests if outcome == GRANTED else ())
         for part in requests if outcome != GRANTED else ():  # a new leader has refused them
             cluster.unlock(part)
-        if thread > 0:
-            running.thread = thread
         return answer
 
     def acquire_for_session(self, space: Space, key: Hashable, mode: int, *, waits: bool = True) -> bool:
@@ -367,15 +345,9 @@ class LockOwner:
             locks.unlock(LockRequest(self.owner, space, {key}, mode, False, True))
 
     def _request(self, locks: Locks, *requests: LockRequest) -> bool:
-        running, request = self._running, requests[0]
+        request = requests[0]
         try:
-            thread = running.thread
-            if thread > 0 and locks is not self.manager.local:
-                running.shield()  # the call may use the node's replica and connections
-                answer = locks.acquire(*requests)
-                running.thread = thread
-            else:
-                answer = locks.acquire(*requests)
+            answer = self._running.shielded(locks.acquire, *requests)  # it may run the node's replica
             outcome = answer if isinstance(answer, int) else self._wait(locks, request, answer)
         except BaseException:
             for part in requests:
@@ -392,15 +364,13 @@ class LockOwner:
         return outcome == GRANTED
 
     def _wait(self, locks: Locks, request: LockRequest, call: Call) -> object:
-        running, began = self._running, monotonic()
+        began = monotonic()
         self.awaited = None if request.space == _NO_LOCK else (request, time())
         self.on_wait()
         ends = began + self.lock_timeout_s if request.waits and request.mode & EXPLICIT else inf
         is_mixed = locks is self.manager.local and len(self._used) > 1
-        thread = running.thread
-        if thread > 0:
-            running.shield()  # other fibers use the thread meanwhile
-        with blocking():
+
+        def poll() -> None:
             while not call.wait(max(0.0, min(POLL_S, ends - monotonic()))):
                 self.check_cancelled()
                 if monotonic() >= ends:
@@ -413,44 +383,33 @@ class LockOwner:
                 locks.poll(request)
                 if self.while_waiting is not None:
                     self.while_waiting()
-        self.check_cancelled()
-        if thread > 0:
-            running.thread = thread
+            self.check_cancelled()
+
+        self._running.wait(poll)
         if isinstance(call.result, Error):
             raise call.result
         return call.result
 
     def wait_for(self, call: Call) -> None:
         """Wait for something other than a lock, until the statement is cancelled or times out."""
-        running, thread = self._running, self._running.thread
-        self.begin_statement()
-        if thread > 0:
-            running.shield()  # other fibers use the thread meanwhile
-        with blocking():
+
+        def poll() -> None:
             while not call.wait(POLL_S):
                 self.check_cancelled()
-        if thread > 0:
-            running.thread = thread
+
+        self._running.wait(poll)
 
     def pause(self) -> None:
         """Let other sessions run for `POLL_S`."""
-        running, thread = self._running, self._running.thread
-        if thread > 0:
-            running.shield()  # other fibers use the thread meanwhile
-        with blocking():
-            Call().wait(POLL_S)
-        if thread > 0:
-            running.thread = thread
+        self._running.wait(Call().wait, POLL_S)
+        if self._running.thread > 0:
             self.check_cancelled()
 
     def check_cancelled(self) -> None:
         """Raise an error if the statement was cancelled or has timed out, or the session has ended."""
         if self.ended_by is not None:
             raise self.ended_by
-        if self._is_cancelled or self._running.has_ended:
-            raise OperationalError(StatementCancelled.message, sqlstate=StatementCancelled.sqlstate)
-        if monotonic() >= self._statement_ends:
-            raise OperationalError(StatementTimedOut.message, sqlstate=StatementTimedOut.sqlstate)
+        self._running.check()
 
     def _unlock_from(self, position: int) -> None:
         if self.position > position:

@@ -112,7 +112,6 @@ class SessionLocks(ShortLocks):
         self.waits = settings.get("row_locks") == "wait"
         self.manager.note_mode(self.owner, waits=self.waits)
         self.lock_timeout_s = milliseconds(settings.get("lock_timeout")) / 1000 or inf
-        self.statement_timeout_s = milliseconds(settings.get("statement_timeout")) / 1000 or inf
 
     @property
     def may_wait(self) -> bool:
@@ -161,7 +160,6 @@ class SessionLocks(ShortLocks):
                     outer.setdefault(sequence, []).extend(drawn)
 
     def _run_until_locked(self, transaction: Transaction, call: Callable[..., Any], values: Any, alone: bool) -> Any:
-        self.begin_statement()
         start = 0 if alone else self.position if self._attempt_from is None else self._attempt_from
         self._attempt_from = self.outdated = None
         has_savepoints, mark = transaction.has_savepoints, transaction.savepoint()
@@ -384,7 +382,6 @@ class SessionLocks(ShortLocks):
             self.losses = None
             return
         if losses.earns_priority:
-            self.begin_statement()
             with suppress(ClusterError):
                 for store in sorted(losses.rows, key=rows_of):
                     keys, wide = losses.rows[store], store.kind is REPLICATED
@@ -394,7 +391,6 @@ class SessionLocks(ShortLocks):
     def lock_deferred(self, transaction: Transaction) -> None:
         """With waiting locks, take those of the deferred checks."""
         if self.waits:
-            self.begin_statement()
             needs = LockNeeds(transaction)
             for store, writes in changes_of(transaction):
                 needs.add_deferred(store, writes)
@@ -425,7 +421,6 @@ class SessionLocks(ShortLocks):
         guarded = () if locks_all else self.manager.guarded()
         if not (locks_all or guarded):
             return
-        self.begin_statement()
         needs = LockNeeds(transaction)
         for store, writes in changes_of(transaction):
             needs.add_writes(store, writes)

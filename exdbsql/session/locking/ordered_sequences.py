@@ -198,7 +198,6 @@ class OrderedSequences:
         if cluster is None:
             return UNORDERED
         self._database.require_quorum()
-        locks.begin_statement()
         return locks.call_sequence_server(cluster, wanted)
 
 

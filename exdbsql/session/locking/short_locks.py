@@ -64,7 +64,6 @@ class ShortLocks(LockOwner):
             may_repeat = self.commits_next and not transaction.given_values.statement  # else it would skip drawn values
             if may_repeat and are_unchanged(transaction, needs, children) and self.postpone(wanted):
                 return True
-            self.begin_statement()
             self.acquire_all(wanted)
         if transaction.snapshot == engine.head[0] or are_unchanged(transaction, needs, children):
             self._attempt_from = None
@@ -99,7 +98,6 @@ class ShortLocks(LockOwner):
 
     def _wait_for_rest(self, needs: list[Need], position: int) -> None:
         """Go on after `take`, which began at `position`. Only the contended locks go through the lock table."""
-        self.begin_statement()
         local = self._local
         while (done := self.position - position) < len(needs):
             (space, key), mode = needs[done]

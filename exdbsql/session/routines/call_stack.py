@@ -94,7 +94,6 @@ class CallStack:
             if depth == 1:
                 if txn.former is not None and txn.given_values.path != self._session.block.given_values.path:
                     raise ConflictError("a routine cannot run again, because the role or the search path has changed")
-                self._locks.begin_statement()
                 self._locks.in_routine = True
             frames = activation.frames = activation.frames + caller.frames + (STATEMENT_FRAMES if caller.running else 0)
             if frames < _SEGMENT_FRAMES and depth <= MAX_DEPTH:

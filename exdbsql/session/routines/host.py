@@ -236,7 +236,7 @@ class SessionHost:
         if activation.subtransactions:
             what = "commit" if commit else "roll back"
             raise OperationalError(f"cannot {what} while a subtransaction is active", sqlstate="2D000")
-        modes, thread = Modes(block.modes.isolation_name, block.modes.read_only), running.thread
+        modes = Modes(block.modes.isolation_name, block.modes.read_only)
         running.shield()
         if commit:
             self._committer.commit_block()
@@ -246,24 +246,24 @@ class SessionHost:
             block.rollback()
         if chain:
             block.modes.choose(modes)
-        return self._begin(thread)
+        return self._begin()
 
     def begin_with(self, txn: Transaction, modes: Modes) -> bool:
         """SET TRANSACTION. Return False unless it directly follows the COMMIT or ROLLBACK of a procedure."""
         if self.stack.unused is not txn or txn.by_table or not self._may_commit:
             return False
-        block, thread = self._block, self.guard.running.thread
+        block = self._block
         self.guard.running.shield()
         block.renew()
         block.modes.choose(modes)
-        self._begin(thread)
+        self._begin()
         return True
 
-    def _begin(self, thread: int) -> Transaction:
+    def _begin(self) -> Transaction:
         """Begin the next transaction of a procedure, and make it cancellable again."""
         self.session.consistency.before_snapshot(uses_replicated=True)
         transaction = self.stack.unused = self._block.enter()
-        self.guard.running.thread = thread
+        self.guard.running.allow(is_new_step=False)
         self._block.locks.check_cancelled()
         return transaction
 

@@ -10,7 +10,7 @@ from exdbsql.common.interface import FAILED, OPEN
 from exdbsql.engine.query.catalog.oids import database_oid
 from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.preemption import blocking
+from exdbsql.schema.base.preemption import blocking, give_way
 from exdbsql.schema.errors import DataError, Error, OperationalError
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.lock_status import blocking_pids, lock_status, lock_type
@@ -106,6 +106,7 @@ class Activity:
         other = self._target(pid, "cancel a statement")
         if other is not None:
             (other.client or other).cancel()
+            give_way()  # the caller may have cancelled itself
         return other is not None
 
     def terminate(self, pid: int, timeout_ms: int = 0) -> bool:
@@ -128,6 +129,7 @@ class Activity:
                 if monotonic() >= deadline:
                     self._session.notice(f"WARNING: session {other.pid} did not end within {timeout_ms} ms")
                     return False
+                give_way()
                 sleep(0.005)
         return True
 

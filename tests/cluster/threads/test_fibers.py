@@ -321,36 +321,6 @@ def test_what_was_begun_and_waits_is_interrupted_by_the_end() -> None:
     assert told == ["committed"]
 
 
-class Statement:
-    """Stands for the cancellation state of a session."""
-
-    def __init__(self, thread):
-        self.thread = thread
-
-    def shield(self):
-        self.thread = -2
-
-
-@pytest.mark.parametrize("runs_here", [True, False])
-def test_a_statement_cannot_be_cancelled_in_the_loop_while_its_fiber_waits(runs_here):
-    thread = threading.get_ident() + (not runs_here)
-    statement, call, seen = Statement(thread), Call(), []
-
-    def work(_):
-        fibers.within_statement(call.wait)
-        seen.append(statement.thread)
-
-    async def main(pool):
-        pool.begin(work, None, statement)
-        assert statement.thread == (-2 if runs_here else thread)
-        call.settle(None)
-        while not seen:
-            await asyncio.sleep(0)
-
-    in_loop(main)
-    assert seen == [thread]
-
-
 def test_fibers_take_turns_with_a_lock_that_they_hold_while_they_wait():
     lock, call, order = threading.Lock(), Call(), []
 
@@ -362,7 +332,7 @@ def test_fibers_take_turns_with_a_lock_that_they_hold_while_they_wait():
 
     async def main(pool):
         for name in "ab":
-            pool.begin(work, name, Statement(0))
+            pool.begin(work, name)
         call.settle(None)
         while len(order) < 4:
             await asyncio.sleep(0)

@@ -14,6 +14,7 @@ from exdbsql.engine.builds import builder
 from exdbsql.engine.builds.build import Build
 from exdbsql.engine.ddl import altered_rows, rehearsal
 from exdbsql.replication import peer_builds, rehearsals
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import Error
 from exdbsql.server.service import SqlService
 from exdbsql.shell.connection.targets import link_to
@@ -66,6 +67,7 @@ class Gate:
                 between_steps()
                 while self.holds() and not self.is_open.wait(0.005):
                     self.held.add(threading.get_ident())
+                    give_way()
                     between_steps()
 
             running._between_steps = wait

@@ -12,7 +12,6 @@ import pytest
 import exdbsql
 from exdbsql.cluster.threads.fibers import Fibers, offload
 from exdbsql.common.address import Address
-from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.scheduling import loop_budget
 from exdbsql.scheduling.executors import Executor
 from exdbsql.scheduling.loop_budget import PROBATION_RUNS
@@ -233,7 +232,7 @@ def test_more_lock_waiters_than_workers_do_not_stop_the_holder(service, conditio
         assert holder.execute("SELECT price FROM t").fetchall() == [(7,)]
 
 
-@pytest.mark.parametrize(("sql", "error"), [("BEGIN", KeyError), ("BEGIN", StatementCancelled), ("TABLE t", KeyError)])
+@pytest.mark.parametrize(("sql", "error"), [("BEGIN", KeyError), ("TABLE t", KeyError)])
 def test_an_internal_error_ends_only_its_connection(service, monkeypatch, caplog, sql, error):
     with exdbsql.connect(f"exdb://{service.address}") as other:
         with monkeypatch.context() as patch, pytest.raises(exdbsql.OperationalError, match="lost"):

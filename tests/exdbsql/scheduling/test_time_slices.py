@@ -200,8 +200,11 @@ def test_statements_that_have_not_paused_delay_the_next_one_for_a_limited_time()
 )
 def test_commits_waits_and_cancelled_statements_are_not_paused(thread, is_cancelled, is_blocked, expected):
     task = Task(Cancellation(), is_blocked=is_blocked)
-    task.running.thread, task.running.requested = thread, is_cancelled
+    task.running.thread, task.running.started = thread, 1.0
+    if is_cancelled:
+        task.running.cancel()
     assert task.is_preemptible == expected
+    task.running.started = 0.0
 
 
 @pytest.mark.parametrize("protocol", ["postgresql", "native"])

@@ -85,7 +85,7 @@ class Statement(Cancellation):
 
     reason = None
 
-    def cancel(self, reason, number):
+    def cancel(self, reason, started):
         self.reason = reason
 
 
@@ -130,7 +130,7 @@ def test_statements_that_make_room_get_more_memory(monkeypatch, command, residen
 def test_a_tiny_work_mem_allows_some_growth(monkeypatch, growth, expected):
     monkeypatch.setattr(watchdog, "page_faults", lambda thread=None: 0)
     watch, statement = Watchdog(), Statement()
-    statement.thread = 1
+    statement.thread, statement.started = 1, 1.0
     for resident in (100, 100 + growth):
         monkeypatch.setattr(watchdog, "resident_bytes", lambda resident=resident: resident * MB)
         watch._look([(statement, watchdog.Limits(memory_bytes=64 * 1024))])

@@ -16,7 +16,7 @@ class Running(Cancellation):
 
 def test_a_session_that_is_gone_is_forgotten_while_others_are_watched() -> None:
     watch = Watchdog()  # without its thread, which would do the same at some time
-    limits = Limits(timeout_s=1000)
+    limits = Limits(memory_bytes=2**40)
     stays, goes = Running(), Running()
     goes.thread = 1  # the last that is seen of it is a statement
     reference = weakref.ref(goes)
