@@ -9,6 +9,7 @@ from functools import lru_cache
 from itertools import islice
 from typing import Final, NamedTuple
 
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
 
 _PREFIX_LENGTH: Final = 16
@@ -102,7 +103,7 @@ def split_tokens(tokens: list[Token]) -> list[list[Token]]:
     """The tokens of each statement, without the semicolons; empty statements are left out."""
     groups: list[list[Token]] = [[]]
     splitter = Splitter()
-    for token in tokens:
+    for token in yielding(tokens):
         if splitter.ends_statement(token):
             groups.append([])
         else:

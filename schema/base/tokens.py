@@ -16,6 +16,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.escapes import decode_unicode_escapes
 from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, fold, name_of_token
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import ProgrammingError
 
 
@@ -101,6 +102,8 @@ def scan(text: str, start: int = 0) -> Iterator[Token]:
     """
     position = start
     while found := _LEXICON.match(text, position):
+        if preempted:
+            give_way()
         kind = found.lastgroup
         assert kind is not None
         if kind == "comma" or kind == "member":  # most of an ORM's text is such names, so one match reads them

@@ -6,6 +6,7 @@ Values are :class:`exdbsql.schema.values.array.Array`. Lists and tuples are conv
 from collections.abc import Callable
 from typing import Any
 
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_text import format_array, parse_array
 from exdbsql.schema.values.conversion import Conversions, mismatch
@@ -20,7 +21,7 @@ def array_conversions(name: str, element: Conversions, *, lists_are_elements: bo
         return of_sequence(value) if isinstance(value, nested) else coerce_element(value)
 
     def of_sequence(value: Any) -> Array:
-        return Array.of_elements(tuple(map(convert, value)))
+        return Array.of_elements(tuple(map(convert, yielding(value))))
 
     def coerce(value: Any) -> Array | None:
         if value is None:

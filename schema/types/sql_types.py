@@ -45,6 +45,7 @@ from operator import attrgetter
 from typing import Any, Final
 
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.types import (
     array_types,
@@ -372,7 +373,7 @@ def type_of_value(value: object) -> SqlType | None:
 
 def _array_type_of(values: Iterable[Any]) -> SqlType | None:
     """The array type whose element type fits all elements that are not None; None where they have none in common."""
-    found = {type_of_value(value) for value in values if value is not None}
+    found = {type_of_value(value) for value in yielding(values) if value is not None}
     elements = {kind.element or kind if kind is not None else None for kind in found}
     if len(elements) > 1 and elements <= {INTEGER, BIGINT, NUMERIC}:
         elements = {max(elements, key=(INTEGER, BIGINT, NUMERIC).index)}

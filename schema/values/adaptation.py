@@ -14,6 +14,7 @@ from typing import Any, Final
 from uuid import UUID
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values.array import MAX_DIMENSIONS
 from exdbsql.schema.values.interval import MONTHS_PER_YEAR, Interval, interval_out_of_range
@@ -43,7 +44,7 @@ def adapt(value: Any, depth: int = MAX_DIMENSIONS) -> Any:
 
 def adapt_all(values: Sequence[Any], depth: int = MAX_DIMENSIONS) -> Sequence[Any]:
     """Adapt each value. The sequence is not copied if all values are native."""
-    if NATIVE_CLASSES.issuperset(map(type, values)):
+    if NATIVE_CLASSES.issuperset(map(type, yielding(values))):
         return values
     return [value if type(value) in NATIVE_CLASSES else adapt(value, depth) for value in values]
 

@@ -14,6 +14,7 @@ from itertools import chain
 from typing import Any, Final, overload
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 
 MAX_DIMENSIONS: Final = 6
@@ -97,7 +98,7 @@ class Array(Sequence[Any]):
 
     def _order(self) -> tuple[Any, ...]:
         dimensions = self.dimensions
-        return tuple(map(element_order, self.flat())), len(dimensions), dimensions
+        return tuple(map(element_order, yielding(self.flat()))), len(dimensions), dimensions
 
     def __repr__(self) -> str:
         return f"Array({list(self._elements)!r})"
@@ -116,7 +117,7 @@ def element_order(element: Any) -> tuple[Any, ...]:
 
 def _checked(elements: tuple[Any, ...]) -> tuple[Any, ...]:
     """The elements, if they are all values, or all arrays of the same shape."""
-    if Array not in map(type, elements):
+    if Array not in map(type, yielding(elements)):
         return elements
     shapes = {element.dimensions if isinstance(element, Array) else None for element in elements}
     if len(shapes) > 1 or None in shapes:

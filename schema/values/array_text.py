@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array, too_many_dimensions
@@ -39,7 +40,7 @@ _MUST_QUOTE = re.compile(r'[{},"\\ \t\n\r\v\f]|\Anull\Z|\A\Z', re.IGNORECASE)
 def parse_array(text: str, parse_element: Callable[[str], Any]) -> Array:
     """The array that `text` means. Raises DataError 22P02 for what is none, and what `parse_element` raises."""
     if _BARE_WORDS.fullmatch(text) and "null" not in text.lower():
-        return Array.of_elements(tuple(map(parse_element, text[1:-1].split(","))))
+        return Array.of_elements(tuple(map(parse_element, yielding(text[1:-1].split(",")))))
     if _FLAT.fullmatch(text):
         elements = [
             None if bare.lower() == "null" else parse_element(bare or _unescaped(quoted))
@@ -113,6 +114,8 @@ class _Reader:
         if token["mark"] == "}" and allow_empty:
             return Array()
         while True:
+            if preempted:
+                give_way()
             elements.append(self._element(token, depth))
             separator = self._take()["mark"]
             if separator == "}":
@@ -149,7 +152,7 @@ def _trimmed(plain: str) -> str:
 
 def format_array(array: Array, format_element: Callable[[Any], str]) -> str:
     """PostgreSQL's text of an array."""
-    return "{" + checked_join(",", (_format(element, format_element) for element in array.elements)) + "}"
+    return "{" + checked_join(",", (_format(element, format_element) for element in yielding(array.elements))) + "}"
 
 
 def _format(element: Any, format_element: Callable[[Any], str]) -> str:

@@ -16,6 +16,7 @@ from itertools import repeat
 from typing import Any, Final
 
 from exdbsql.schema.base.gc_untracking import untrack, untrack_each
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.values.jsonb import NO_LAYOUT, Jsonb, Layout
 
 MOST_MEMBERS: Final = 64
@@ -137,7 +138,7 @@ class DocumentSharing:
             keys = list(map(self._parts.setdefault, node, node)) if _has_short_keys(node) else ()
             if any(shared is not key for shared, key in zip(keys, node, strict=False)):
                 node = dict(zip(keys, node.values(), strict=True))
-        for place, member in node.items() if type(node) is dict else enumerate(node):
+        for place, member in yielding(node.items() if type(node) is dict else enumerate(node)):
             if (shared := self._shared(member, depth + 1)) is not member:
                 node[place] = shared
         untrack(node)

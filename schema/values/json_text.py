@@ -11,6 +11,7 @@ from decimal import Decimal
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.base.size_limits import (
     OBJECT_BYTES,
     POINTER_BYTES,
@@ -38,7 +39,7 @@ def ordered(members: Iterable[tuple[str, Any]]) -> dict[str, Any]:
         return dict(sorted(found.items(), key=_member_order))
     keys = sorted(found)
     keys.sort(key=len)
-    return found if keys == [*found] else {key: found[key] for key in keys}
+    return found if keys == [*found] else {key: found[key] for key in yielding(keys)}
 
 
 def _member_order(member: tuple[str, Any]) -> tuple[int, bytes]:
@@ -49,7 +50,7 @@ def _member_order(member: tuple[str, Any]) -> tuple[int, bytes]:
 def write(node: Any) -> str:
     """A root as text, with PostgreSQL's blanks."""
     if type(node) is str and len(node) > SMALL:
-        check_size(sum(len(_quoted(node[at : at + SMALL])) for at in range(0, len(node), SMALL)))
+        check_size(sum(len(_quoted(node[at : at + SMALL])) for at in range(0, len(node), SMALL) if give_way()))
     try:
         return _ENCODER.encode(node)
     except (TypeError, ValueError):  # a Decimal, or an int of very many digits
@@ -68,7 +69,7 @@ _FEW_MEMBERS: Final = 12
 
 def write_members(keys: Collection[str], nodes: Collection[Any]) -> str:
     """Like `write`, for the keys and members of an object. Setting up the encoder takes longer than a few scalars."""
-    if len(nodes) <= _FEW_MEMBERS and _SCALARS.issuperset(map(type, nodes)):
+    if len(nodes) <= _FEW_MEMBERS and _SCALARS.issuperset(map(type, yielding(nodes))):
         try:
             parts = [f"{_quoted(key)}: {_SCALAR_WRITERS[type(node)](node)}" for key, node in zip(keys, nodes)]  # noqa: B905
         except ValueError:  # an int of very many digits
@@ -81,14 +82,14 @@ def write_members(keys: Collection[str], nodes: Collection[Any]) -> str:
 def _pieces(node: Any) -> Iterator[str]:
     if isinstance(node, dict):
         before = "{"
-        for key, member in node.items():
+        for key, member in yielding(node.items()):
             yield f"{before}{_quoted(key)}: "
             yield from _pieces(member)
             before = ", "
         yield "}" if node else "{}"
     elif isinstance(node, list):
         before = "["
-        for element in node:
+        for element in yielding(node):
             yield before
             yield from _pieces(element)
             before = ", "
@@ -164,6 +165,8 @@ def require_levels(root: Any, bound: int) -> None:
     """Raises where arrays and objects are nested more than `bound` levels deep; does not recurse itself."""
     level, depth = [root], 0
     while level := [node for node in level if isinstance(node, (dict, list))]:
+        if preempted:
+            give_way()
         depth += 1
         if depth > bound:
             raise too_deep()
@@ -174,11 +177,11 @@ def _check_strings(node: Any) -> None:
     if isinstance(node, str):
         check_text(node)
     elif isinstance(node, dict):
-        for key, member in node.items():
+        for key, member in yielding(node.items()):
             check_text(key)
             _check_strings(member)
     elif isinstance(node, list):
-        for element in node:
+        for element in yielding(node):
             _check_strings(element)
 
 

@@ -19,6 +19,7 @@ from operator import attrgetter, is_
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DatabaseError, DataError
 from exdbsql.schema.values.adaptation import adapt
 from exdbsql.schema.values.conversion import mismatch
@@ -217,8 +218,8 @@ def _handed_out(node: Any) -> Any:
 
 def _copy(node: Any) -> Any:
     if isinstance(node, dict):
-        return {key: _copy(member) for key, member in node.items()}
-    return [_copy(element) for element in node] if isinstance(node, list) else node
+        return {key: _copy(member) for key, member in yielding(node.items())}
+    return [_copy(element) for element in yielding(node)] if isinstance(node, list) else node
 
 
 def _kind(node: Any) -> str:
@@ -244,7 +245,7 @@ def _order_key(node: Any) -> tuple[Any, ...]:
     if isinstance(node, bool):
         return (3, node)
     if isinstance(node, list):
-        return (4, len(node), *map(_order_key, node))
+        return (4, len(node), *map(_order_key, yielding(node)))
     if isinstance(node, dict):
         return _object_key(node, node.values())
     return (2, node)
@@ -252,7 +253,7 @@ def _order_key(node: Any) -> tuple[Any, ...]:
 
 def _object_key(keys: Collection[str], members: Collection[Any]) -> tuple[Any, ...]:
     flat: list[Any] = [5, len(keys)]
-    for pair in zip(keys, map(_order_key, members)):  # noqa: B905  the argument is slow
+    for pair in zip(yielding(keys), map(_order_key, members)):  # noqa: B905  the argument is slow
         flat += pair
     return tuple(flat)
 
@@ -279,9 +280,9 @@ def _normal(value: object, depth: int) -> Any:
     if depth == 0:
         raise too_deep()
     if isinstance(value, (list, tuple)):
-        return [_normal(element, depth - 1) for element in value]
+        return [_normal(element, depth - 1) for element in yielding(value)]
     if isinstance(value, Mapping):
-        return ordered((_key(key), _normal(member, depth - 1)) for key, member in value.items())
+        return ordered((_key(key), _normal(member, depth - 1)) for key, member in yielding(value.items()))
     raise mismatch("jsonb", value)
 
 

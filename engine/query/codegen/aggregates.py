@@ -11,7 +11,7 @@ from exdbsql.engine.query.codegen.fixed_point import FixedPoint
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, append_to_lists, nested_loops
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
 from exdbsql.engine.query.codegen.scans import key_of
-from exdbsql.engine.query.codegen.yield_points import with_yield_points
+from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import (
@@ -134,7 +134,7 @@ class AggregateCompiler:
         calls = [self._of_group(call, members, pattern, inner) for call in plan.calls]
         values = ", ".join([*keys, *calls])
         comma = "," if len(keys) + len(calls) == 1 else ""
-        rows = f"[({values}{comma}) for {key}, {members} in {groups}.items()]"
+        rows = f"[({values}{comma}) for {key}, {members} in {groups}.items() {YIELD_CLAUSE}]"
         return frame.assign("grouped", rows)
 
     def _dependent_keys(self, plan: Aggregate) -> set[Expr]:
@@ -162,7 +162,7 @@ class AggregateCompiler:
         parts = iter([key] if len(hashed) == 1 else [f"{key}[{i}]" for i in range(len(hashed))])
         values = [self.streams.expressions(inner).value(one) if one in dependent else next(parts) for one in plan.keys]
         values += [self._of_group(call, members, pattern, inner) for call in plan.calls]
-        loops = f"for {key}, {members} in {groups}.items() for {pattern} in ({members}[0],)"
+        loops = f"for {key}, {members} in {groups}.items() {YIELD_CLAUSE} for {pattern} in ({members}[0],)"
         return frame.assign("grouped", f"[({', '.join(values)}) {loops}]")
 
     def _column_stream(self, plan: Aggregate, found: ColumnScan, inner: Frame) -> tuple[list[str], str]:
@@ -234,7 +234,8 @@ class AggregateCompiler:
                 tests.append(
                     f"if {pattern if _is_bare(pattern, compiler) else compiler.value(call.args[0])} is not None"
                 )
-            return f"len([1 for {pattern} in {members} {' '.join(tests)}])" if tests else f"len({members})"
+            loop = self.streams.joined([f"for {pattern} in {members}", *tests])
+            return f"len([1 {loop}])" if tests else f"len({members})"
         template = call.template if call.machine is None else f"{aggregate_function(compiler, call)}({{0}})"
         if not template:
             function = find_aggregate(call.name, call.args[0].type)
@@ -270,7 +271,7 @@ class AggregateCompiler:
         if call.name != "string_agg" and not call.order:
             return f"list(set({values}))"
         reverse = ", reverse=True" if call.order and call.order[0].descending else ""
-        return f"sorted(set({values}){reverse})"
+        return f"sorted_in_runs(set({values}){reverse})"
 
     def _arguments(self, call: AggregateCall, value: str, compiler: ExpressionCompiler) -> tuple[str, list[str]]:
         """Source of one row's input, and the clauses that skip NULLs. `value` is the source of the first argument."""
@@ -308,7 +309,7 @@ class AggregateCompiler:
         code = f"[({value}, {keys}) {tail}]"
         columns = [OrderColumn(i + 1, k.descending, k.nulls_first, k.expr.nullable) for i, k in enumerate(order)]
         for arguments in sort_passes(columns):
-            code = f"sorted({code}{arguments})"
+            code = f"sorted_in_runs({code}{arguments})"
         return f"list(map(itemgetter(0), {code}))"
 
 

@@ -20,6 +20,7 @@ from exdbsql.engine.query.codegen import constants, deep, routine_calls
 from exdbsql.engine.query.codegen.deferral import computed_once, variable_of
 from exdbsql.engine.query.codegen.fusion import fused, fused_equality
 from exdbsql.engine.query.codegen.module import Frame
+from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE
 from exdbsql.engine.query.functions import missing_years
 from exdbsql.engine.query.ir.expressions import (
     Accumulator,
@@ -448,7 +449,7 @@ class ExpressionCompiler:
             return f"*{values}"
         frame = Frame(self.module, accumulator=self.module.temporary())
         item = ExpressionCompiler(frame, self.subqueries).value(items.item)
-        return f"*[{item} for {frame.accumulator} in {values}]"
+        return f"*[{item} for {frame.accumulator} in {values} {YIELD_CLAUSE}]"
 
     def _array_set(self, expr: InArray) -> str:
         """The values of an array, in a set that is made once."""

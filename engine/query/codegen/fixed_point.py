@@ -16,6 +16,7 @@ from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, c
 from exdbsql.engine.query.codegen.constants import is_constant
 from exdbsql.engine.query.codegen.module import Frame, append_to_lists, indented, nested_loops
 from exdbsql.engine.query.codegen.scans import key_of
+from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, used_rels, walk
 from exdbsql.schema.types.sql_types import NUMERIC
@@ -130,10 +131,12 @@ class FixedPoint:
         if len(self.arguments) == 1:
             (arg,) = self.arguments
             if tests or not isinstance(arg, Column):
-                self.values[arg] = frame.assign("members", f"[{self._code(arg, frame)} {' '.join([loop, *tests])}]")
+                self.values[arg] = frame.assign(
+                    "members", f"[{self._code(arg, frame)} {' '.join(with_yield_points([loop, *tests]))}]"
+                )
         elif tests:
             passed = " and ".join(test.removeprefix("if ") for test in tests)
-            wanted = frame.assign("wanted", f"[True if {passed} else False {loop}]")
+            wanted = frame.assign("wanted", f"[True if {passed} else False {loop} {YIELD_CLAUSE}]")
             for i, name in self.lists.items():
                 self.lists[i] = frame.assign(self.module.label(self.fixed[i]), f"list(compress({name}, {wanted}))")
         number = f"len({self._some_list()})"
@@ -188,7 +191,7 @@ class FixedPoint:
         frame.add(f"{groups} = defaultdict(list)")
         frame.lines += append_to_lists(module, [self._loop(sources), *tests], groups, key_code, member)
         values = ", ".join([*keys, *(code for _, code in self._calls(frame))])
-        return f"[({values},) {loops}]"
+        return f"[({values},) {loops} {YIELD_CLAUSE}]"
 
     def _running(self, frame: Frame, clauses: list[str], key: str, key_code: str, keys: list[str]) -> str:
         """A sum alone: the groups need no lists."""
@@ -196,7 +199,7 @@ class FixedPoint:
         (arg,) = self.plan.calls[0].args
         frame.add(f"{sums} = {{}}")
         lines = [f"{key} = {key_code}", f"{sums}[{key}] = {sums}.get({key}, 0) + {self._code(arg, frame)}"]
-        frame.lines += nested_loops(clauses, lines)
+        frame.lines += nested_loops(with_yield_points(clauses), lines)
         exact = f"{self.module.bind('decimal_of', decimal_of)}(total, {_scale(arg)})"
         return f"[({', '.join(keys)}, {exact}) for {key}, total in {sums}.items()]"
 

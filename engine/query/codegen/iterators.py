@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.deferral import as_root
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
 from exdbsql.engine.query.ir.plan import Cut, Distinct, Limit, Plan, Project, Recursive, SetOperation, Values, With
 from exdbsql.engine.query.runtime.pipelines import Spool, distinct_rows, in_turn
 from exdbsql.schema.base.recursion import recursive
@@ -93,7 +94,7 @@ class IteratorCompiler:
             seen = body.assign("seen", f"set({newest})")
             loop.add(f"{newest} = [row for row in dict.fromkeys({newest}) if row not in {seen}]")
             loop.add(f"{seen}.update({newest})")
-        body.lines += [f"while {newest}:", *indented(loop.lines)]
+        body.lines += [f"while {newest}:", *indented([YIELD_LINE, *loop.lines])]
         frame.define(function, [newest], body, "None")
         return f"{function}({base})"
 

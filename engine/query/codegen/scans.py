@@ -136,8 +136,9 @@ class ScanCompiler:
             return ""
         inner = Frame(self.module, frame.lines)
         row = self.streams.variable(plan.rel, plan.alias, inner)
-        loop = f"{row} + (key,) for key, {row}" if plan.keyed else f"{row} for {row}"
-        select = f"lambda rows: [{loop} in rows {' '.join(self.streams.conditions(plan.filters, inner))}]"
+        element, target = (f"{row} + (key,)", f"key, {row}") if plan.keyed else (row, row)
+        loop = self.streams.joined([f"for {target} in rows", *self.streams.conditions(plan.filters, inner)])
+        select = f"lambda rows: [{element} {loop}]"
         if plan.access is None:
             rows = f"{self.module.bind('filtered', filtered)}(txn, {self.module.store(plan.table)}, {select}, {plan.keyed})"
         else:
@@ -157,7 +158,8 @@ class ScanCompiler:
                 return ""
             bounds, unusual = f"{found.start}, {found.stop}", found.unusual
         inner = Frame(self.module, frame.lines, {plan.rel: "key"}, {(plan.rel, read[0]): "key"})
-        select = f"lambda keys: [key for key in keys {' '.join(self.streams.conditions(plan.filters, inner))}]"
+        loop = self.streams.joined(["for key in keys", *self.streams.conditions(plan.filters, inner)])
+        select = f"lambda keys: [key {loop}]"
         call = f"{self.module.bind('filtered_by_key', filtered_by_key)}(txn, {self.module.store(plan.table)}, {select}, {bounds})"
         return f"not ({' or '.join(unusual)}) and {call}" if unusual else call
 

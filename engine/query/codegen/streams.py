@@ -200,7 +200,7 @@ class StreamCompiler:
         if plan.left_keys and not conditions:
             found = found.removesuffix(", EMPTY)") + ")"
             return [*left, f"for {pattern} in {found} or {self.nulls(plan.right)}"]
-        inner = f"[{_tuple(pattern)} for {pattern} in {found} {' '.join(conditions)}]"
+        inner = f"[{_tuple(pattern)} {self.joined([f'for {pattern} in {found}', *conditions])}]"
         code = f"{inner} or {self.nulls(plan.right)}"
         parts = (plan.conditions, plan.left_keys)
         left_frame = Frame(

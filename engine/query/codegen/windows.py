@@ -15,6 +15,7 @@ from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, ColumnScan, c
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
+from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.functions.user_aggregates import UserAggregateRunner
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Param
@@ -123,7 +124,7 @@ class _Source(ABC):
         """The variable of the list of what source of an expression gives for each row; the same list where `parts`, what it is of, allow."""
         found = self._lists.get(code) if is_harmless(parts) else None
         if found is None:
-            found = self._lists[code] = self.frame.assign(wish, f"[{code} {self.loop()}]")
+            found = self._lists[code] = self.frame.assign(wish, f"[{code} {self.loop()} {YIELD_CLAUSE}]")
         return found
 
     @property
@@ -224,7 +225,9 @@ class _Ordering:
         marked = f"{self.name}.{call.name}({values}, {offsets}, [...] * {self.source.size})"
         found, one = self.frame.assign("marked", f"iter({marked})"), self.module.name("value")
         code = f"({self.expressions.value(call.args[2])}) if {one} is ... else {one}"
-        return self.frame.assign(call.name, f"[{code} {self.source.loop()} for {one} in [next({found})]]")
+        return self.frame.assign(
+            call.name, f"[{code} {self.source.loop()} {YIELD_CLAUSE} for {one} in [next({found})]]"
+        )
 
     def _call(self, call: WindowCall) -> str:
         if call.aggregate is not None:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Final
 
 YIELD_LINE: Final = "if preempted: give_way()"
-_YIELD_CLAUSE: Final = "if not preempted or give_way()"
+YIELD_CLAUSE: Final = "if not preempted or give_way()"
 _CALL: Final = re.compile(r"\w\(|\)\(\w")
 _SINGLE_ROW: Final = re.compile(r"for [\w, ]+ in \(.*,\)")
 
@@ -13,7 +13,7 @@ _SINGLE_ROW: Final = re.compile(r"for [\w, ]+ in \(.*,\)")
 def with_yield_points(clauses: Sequence[str]) -> list[str]:
     """The clauses of a comprehension, with a yield point for each row that can cause much work.
 
-    The point precedes an inner loop or a filter that calls a function. A single loop without either has it last, so
+    The point precedes an inner loop or a filter that calls a function. A loop without either has it last, so
     rows that fail a simple filter do not pay for it.
     """
     result: list[str] = []
@@ -21,8 +21,8 @@ def with_yield_points(clauses: Sequence[str]) -> list[str]:
     for clause in clauses:
         is_loop = clause.startswith("for ") and not _SINGLE_ROW.fullmatch(clause)
         if is_due and (is_loop or _CALL.search(clause)):
-            result.append(_YIELD_CLAUSE)
+            result.append(YIELD_CLAUSE)
             is_due = False
         result.append(clause)
         is_due = is_due or is_loop
-    return [*result, _YIELD_CLAUSE] if is_due and len(result) == len(clauses) else result
+    return [*result, YIELD_CLAUSE] if is_due else result

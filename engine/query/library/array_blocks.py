@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.array_values import array_fill, cardinality
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.value_size import checked_array
 from exdbsql.schema.values.array import Array
@@ -49,7 +50,7 @@ def _span(low: int, high: int, length: int) -> range:
 
 def _replaced(array: Array, spans: Sequence[range], values: Iterator[Any]) -> Array:
     elements = list(array.elements)
-    for at in spans[0]:
+    for at in yielding(spans[0]):
         elements[at] = _replaced(elements[at], spans[1:], values) if spans[1:] else next(values)
     return Array.of_elements(tuple(elements))
 

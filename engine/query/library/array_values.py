@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.relations import quantified
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.size_limits import MAX_ELEMENTS, OBJECT_BYTES, SMALL, check_elements, check_size, checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.types.text_types import value_to_text
@@ -29,7 +30,7 @@ def elements_of(array: Array | None) -> Sequence[Any]:
 
 def array_of(*elements: Any) -> Array:
     """``ARRAY[...]``; arrays among the elements make one of more dimensions."""
-    if any(e is None for e in elements) and any(isinstance(e, Array) for e in elements):
+    if any(e is None for e in yielding(elements)) and any(isinstance(e, Array) for e in elements):
         raise DataError(
             "multidimensional arrays must have array expressions with matching dimensions",
             sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR,
@@ -67,7 +68,7 @@ def _sliced(array: Array, bounds: list[tuple[int | None, int | None]]) -> Array:
     stop = len(array) if high is None else max(0, min(high, len(array)))
     found = array.elements[start:stop] if start < stop else ()
     if len(bounds) > 1:
-        found = tuple(_sliced(inner, bounds[1:]) for inner in found)
+        found = tuple(_sliced(inner, bounds[1:]) for inner in yielding(found))
     return Array.of_elements(found)
 
 
@@ -197,7 +198,7 @@ def array_position(array: Array | None, element: Any, start: int | None = 1) -> 
     if start is None:
         raise DataError("initial position must not be null", sqlstate="22004")
     elements = _searchable(array)
-    for i in range(max(0, start - 1), len(elements)):
+    for i in yielding(range(max(0, start - 1), len(elements))):
         if elements[i] == element and (elements[i] is None) == (element is None):
             return i + 1
     return None
@@ -207,7 +208,7 @@ def array_positions(array: Array | None, element: Any) -> Array | None:
     """``array_positions``."""
     if array is None:
         return None
-    return Array.of_elements(tuple(i + 1 for i, e in enumerate(_searchable(array)) if e == element))
+    return Array.of_elements(tuple(i + 1 for i, e in enumerate(yielding(_searchable(array))) if e == element))
 
 
 def _searchable(array: Array) -> tuple[Any, ...]:
@@ -223,14 +224,14 @@ def array_remove(array: Array | None, element: Any) -> Array | None:
     """``array_remove``."""
     if array is None:
         return None
-    return Array.of_elements(tuple(e for e in _searchable(array) if e != element))
+    return Array.of_elements(tuple(e for e in yielding(_searchable(array)) if e != element))
 
 
 def array_replace(array: Array | None, old: Any, new: Any) -> Array | None:
     """``array_replace``."""
     if array is None:
         return None
-    elements = [array_replace(e, old, new) if isinstance(e, Array) else new if e == old else e for e in array]
+    elements = [array_replace(e, old, new) if isinstance(e, Array) else new if e == old else e for e in yielding(array)]
     return checked_array(tuple(elements))
 
 
@@ -276,7 +277,9 @@ def array_to_string(array: Array | None, separator: str | None, null: str | None
     """``array_to_string``."""
     if array is None or separator is None:
         return None
-    shown = (null if e is None else "t" if e is True else "f" if e is False else _text(e) for e in array.flat())
+    shown = (
+        null if e is None else "t" if e is True else "f" if e is False else _text(e) for e in yielding(array.flat())
+    )
     return checked_join(separator, (e for e in shown if e is not None))
 
 
@@ -293,22 +296,24 @@ def string_to_array(text: str | None, separator: str | None, null: str | None = 
     if len(text) > SMALL and separator != "":
         check_elements(len(text) if separator is None else text.count(separator) + 1, OBJECT_BYTES)
     parts: list[str] = list(text) if separator is None else [text] if not separator else text.split(separator)
-    return Array.of_elements(tuple(None if p == null else p for p in parts) if null is not None else tuple(parts))
+    return Array.of_elements(
+        tuple(None if p == null else p for p in yielding(parts)) if null is not None else tuple(parts)
+    )
 
 
 def string_to_table(text: str | None, separator: str | None, null: str | None = None) -> list[tuple[str | None]]:
     """``string_to_table``."""
-    return [(part,) for part in string_to_array(text, separator, null) or ()]
+    return [(part,) for part in yielding(string_to_array(text, separator, null) or ())]
 
 
 def unnest(array: Array) -> list[tuple[Any]]:
     """``unnest(array)``."""
-    return [(element,) for element in array.flat()]
+    return [(element,) for element in yielding(array.flat())]
 
 
 def generate_subscripts(array: Array, dimension: int, reverse: bool = False) -> list[tuple[int]]:
     """``generate_subscripts``."""
-    rows = [(i,) for i in range(1, (array_length(array, dimension) or 0) + 1)]
+    rows = [(i,) for i in yielding(range(1, (array_length(array, dimension) or 0) + 1))]
     return rows[::-1] if reverse else rows
 
 
@@ -317,12 +322,15 @@ def side_by_side(widths: Sequence[int], *results: Sequence[tuple[Any, ...]]) -> 
     if len(results) == 1:
         return list(results[0])
     nulls = [(None,) * width for width in widths]
-    return [sum((nulls[i] if row is None else row for i, row in enumerate(rows)), ()) for rows in zip_longest(*results)]
+    return [
+        sum((nulls[i] if row is None else row for i, row in enumerate(rows)), ())
+        for rows in yielding(zip_longest(*results))
+    ]
 
 
 def with_ordinality(rows: Sequence[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
     """Rows with their numbers, from 1."""
-    return [(*row, i) for i, row in enumerate(rows, 1)]
+    return [(*row, i) for i, row in enumerate(yielding(rows), 1)]
 
 
 def map_array(array: Array, convert: Any) -> Array:
@@ -331,7 +339,7 @@ def map_array(array: Array, convert: Any) -> Array:
         tuple(
             [
                 map_array(e, convert) if isinstance(e, Array) else None if e is None else convert(e)
-                for e in array.elements
+                for e in yielding(array.elements)
             ]
         )
     )

@@ -12,6 +12,7 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.text import concatenated, trimmed
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.size_limits import check_size
 from exdbsql.schema.errors import DataError
 
@@ -29,9 +30,9 @@ def encode(data: bytes, form: str) -> str:
             check_size(4 * len(data) // 3)
             whole = base64.b64encode(data).decode()
             ends_line = len(data) % 57 == 0  # each full line ends in a line break
-            return "\n".join(whole[i : i + 76] for i in range(0, len(whole) + ends_line, 76))
+            return "\n".join(whole[i : i + 76] for i in yielding(range(0, len(whole) + ends_line, 76)))
         case "escape":
-            return "".join("\\\\" if b == 92 else f"\\{b:03o}" if b == 0 or b > 127 else chr(b) for b in data)
+            return "".join("\\\\" if b == 92 else f"\\{b:03o}" if b == 0 or b > 127 else chr(b) for b in yielding(data))
     raise DataError(f'unrecognized encoding: "{form}"', sqlstate=_INVALID, hint="one of base64, escape, hex")
 
 

@@ -7,6 +7,7 @@ from typing import Final
 
 from exdbsql.engine.query.library.date_templates import ROMAN_MONTHS, template_pieces
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.conversion import shortened
@@ -146,7 +147,7 @@ class _Reader:
         pieces, text = template_pieces(template), self.text
         self.is_exact |= any(piece[:2] == ("field", "FX") for piece in pieces[:1])
         spare = self._skip_spaces()  # characters skipped, less the separators of the template
-        for i, (kind, piece, fill, suffix) in enumerate(pieces):
+        for i, (kind, piece, fill, suffix) in enumerate(yielding(pieces)):
             if self.at >= len(text):
                 if self.is_strict:
                     raise _invalid("the text is too short for the template")

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.date_templates import ROMAN_MONTHS, template_pieces
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS
 from exdbsql.schema.values.infinity import Infinite, midnight
@@ -60,7 +61,7 @@ def moment_to_char(value: Any, template: str) -> str | None:
         return None
     moment = in_session_zone(value) if isinstance(value, datetime.datetime) else midnight(value)
     out = []
-    for kind, text, fill, suffix in template_pieces(template):
+    for kind, text, fill, suffix in yielding(template_pieces(template)):
         if kind == "text":
             out.append(text)
         elif text != "FX":
@@ -122,7 +123,7 @@ def interval_to_char(value: Interval, template: str) -> str | None:
         return None
     numbers = interval_numbers(value)
     out = []
-    for kind, text, fill, suffix in template_pieces(template):
+    for kind, text, fill, suffix in yielding(template_pieces(template)):
         if kind == "text":
             out.append(text)
             continue

@@ -16,6 +16,7 @@ from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library.array_values import array_agg
 from exdbsql.engine.query.library.number_values import RegressionSums
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.size_limits import check_size, checked_join
 from exdbsql.schema.types.value_size import checked_array
 from exdbsql.schema.values.array import Array
@@ -49,7 +50,7 @@ class Growing:
         if any(a != start for a, _ in frames) or any(before[1] > after[1] for before, after in pairwise(frames)):
             return None
         counts = [*repeat(0, start), *_counts(mine[start:], keeps_nulls)]
-        numbers = [counts[end] if end > start else 0 for _, end in frames]
+        numbers = [counts[end] if end > start else 0 for _, end in yielding(frames)]
         values = [v for v in mine[start:] if v is not SKIPPED and (keeps_nulls or v is not None)]
         wanted = sorted(set(numbers) - {0})
         results = dict(zip(wanted, self.growth(values, wanted), strict=True))
@@ -64,7 +65,7 @@ def _counts(mine: Sequence[Any], keeps_nulls: bool) -> Iterator[int]:
 
 def _pieces(values: Sequence[Any], counts: Sequence[int]) -> Iterator[Sequence[Any]]:
     """What each number adds to the one before it."""
-    return (values[a:b] for a, b in pairwise((0, *counts)))
+    return (values[a:b] for a, b in pairwise(yielding((0, *counts))))
 
 
 def _texts(pairs: list[Any], counts: list[int]) -> Iterator[str | bytes]:
@@ -95,7 +96,7 @@ def _arrays(values: list[Any], counts: list[int]) -> Iterator[Array | None]:
     if any(isinstance(v, Array) for v in values):
         return (array_agg(values[:n]) for n in counts)  # each is an array of more dimensions
     checked_array(tuple(values[: max(counts, default=0)]))
-    return (Array.of_scalars(tuple(values[:n])) for n in counts)
+    return (Array.of_scalars(tuple(values[:n])) for n in yielding(counts))
 
 
 def _nodes(values: list[Any], counts: list[int]) -> Iterator[Jsonb]:
@@ -132,7 +133,7 @@ def _accumulated(combine: Callable[[Any, Any], Any]) -> Growth:
 
 def _mean_intervals(values: list[Interval], counts: list[int]) -> Iterator[Interval]:
     sums = list(accumulate(values, add, initial=Interval()))
-    return (sums[n] / n for n in counts)
+    return (sums[n] / n for n in yielding(counts))
 
 
 _REGRESSIONS: Final = (

@@ -7,6 +7,7 @@ from ctypes import POINTER, c_char_p, c_int32, c_void_p
 from functools import cache
 from typing import Any, Final
 
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 from exdbsql.schema.types.collations import ICU_SUFFIX
@@ -51,7 +52,7 @@ def collation_key(value: Any, collation: str) -> Any:
     The key ends with a zero and the original text. This breaks ties as PostgreSQL does and makes the key reversible.
     """
     if not isinstance(value, str):
-        return None if value is None else Array(collation_key(item, collation) for item in value)
+        return None if value is None else Array(collation_key(item, collation) for item in yielding(value))
     write = _function("ucol_getSortKey", c_int32, c_void_p, c_char_p, c_int32, c_char_p, c_int32)
     units = value.encode(_UTF16, "surrogatepass")
     size = 2 * len(units) + 16
@@ -75,8 +76,8 @@ def collation_sorted(values: list[Any], collation: str, descending: bool) -> lis
     def key(item: Any) -> Any:
         return collation_key(item[0] if type(item) is tuple else item, collation)
 
-    ordered = iter(sorted((item for item in values if item is not None), key=key, reverse=descending))
-    return [None if item is None else next(ordered) for item in values]
+    ordered = iter(sorted((item for item in yielding(values) if item is not None), key=key, reverse=descending))
+    return [None if item is None else next(ordered) for item in yielding(values)]
 
 
 def collation_lower(text: str, collation: str) -> str:

@@ -5,6 +5,7 @@ from typing import Any
 
 from exdbsql.engine.query.library.json_texts import json_array_elements, raw_elements, raw_members, raw_text
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -16,7 +17,7 @@ def json_to_record(document: str, names: Sequence[str], types: Sequence[SqlType]
 
 def json_to_recordset(document: str, names: Sequence[str], types: Sequence[SqlType]) -> list[tuple[Any, ...]]:
     """The rows of an array of objects."""
-    return [_record(text, names, types) for (text,) in json_array_elements(document)]
+    return [_record(text, names, types) for (text,) in yielding(json_array_elements(document))]
 
 
 def _record(text: str, names: Sequence[str], types: Sequence[SqlType]) -> tuple[Any, ...]:

@@ -10,6 +10,7 @@ from exdbsql.engine.query.library.json_paths import index_to_read, steps
 from exdbsql.engine.query.library.json_values import RawJson, quoted
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values.json_text import check_syntax, check_text, write
 
@@ -70,6 +71,8 @@ def raw_members(text: str) -> Iterator[tuple[str, str]]:
     """Keys and texts of the values of an object."""
     at = _skip(text, _skip(text, 0) + 1)
     while text[at] != "}":
+        if preempted:
+            give_way()
         key, at = _DECODER.raw_decode(text, at)
         start = _skip(text, _skip(text, at) + 1)
         _, end = _DECODER.raw_decode(text, start)
@@ -83,6 +86,8 @@ def raw_elements(text: str) -> Iterator[str]:
     """Texts of the elements of an array."""
     at = _skip(text, _skip(text, 0) + 1)
     while text[at] != "]":
+        if preempted:
+            give_way()
         _, end = _DECODER.raw_decode(text, at)
         yield text[at:end]
         at = _skip(text, end)
@@ -116,7 +121,7 @@ def json_get_text(text: str, key: str | int) -> str | None:
 
 def json_path(text: str, path: Sequence[str | None]) -> str | None:
     """``json #> path``."""
-    for key in steps(path):
+    for key in yielding(steps(path)):
         if key is None:
             return None
         index = index_to_read(key) if text.lstrip(_BLANKS)[:1] == "[" else None
@@ -183,7 +188,11 @@ def compact(node: Any) -> str:
     if isinstance(node, RawJson):
         return str(node)
     if isinstance(node, tuple):
-        return "{" + ",".join(f"{compact(key)}:{compact(value)}" for key, value in node if value is not None) + "}"
+        return (
+            "{"
+            + ",".join(f"{compact(key)}:{compact(value)}" for key, value in yielding(node) if value is not None)
+            + "}"
+        )
     if isinstance(node, str):
         return quoted(_as_text(node))
-    return "[" + ",".join(map(compact, node)) + "]" if isinstance(node, list) else write(node)
+    return "[" + ",".join(map(compact, yielding(node))) + "]" if isinstance(node, list) else write(node)

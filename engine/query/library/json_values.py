@@ -11,6 +11,7 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.size_limits import SMALL, checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.datetime_types import format_time
@@ -58,7 +59,7 @@ def node_of(value: Any) -> Any:
         number = Decimal(repr(value)) if isinstance(value, float) else value
         return Jsonb(value).root if number.is_finite() else value_to_text(value)
     if isinstance(value, Array):
-        return [node_of(element) for element in value]
+        return [node_of(element) for element in yielding(value)]
     if isinstance(value, Record):
         return _object_of(value)
     if isinstance(value, TypedValue):
@@ -93,7 +94,7 @@ def _fields(record: Record) -> Iterator[tuple[str, Any]]:
 def embedded(value: Any) -> Any:
     """A json value, or an array of them, as a part of another document."""
     if isinstance(value, Array):
-        return Array.of_elements(tuple(map(embedded, value)))
+        return Array.of_elements(tuple(map(embedded, yielding(value))))
     return None if value is None else RawJson(value)
 
 
@@ -130,7 +131,7 @@ def json_text(value: Any) -> str:
     if isinstance(value, Jsonb):
         return str(value)
     if isinstance(value, Array):
-        return "[" + checked_join(",", map(json_text, value)) + "]"
+        return "[" + checked_join(",", map(json_text, yielding(value))) + "]"
     if isinstance(value, Record):
         return "{" + checked_join(",", (f"{quoted(name)}:{json_text(v)}" for name, v in _fields(value))) + "}"
     if isinstance(value, float) and isfinite(value):
@@ -142,7 +143,7 @@ def json_lines(value: Array | Record, pretty: bool) -> str:
     """``array_to_json`` and ``row_to_json``, which can put each element or field on a line."""
     separator = ",\n " if pretty else ","
     if isinstance(value, Array):
-        return "[" + checked_join(separator, map(json_text, value)) + "]"
+        return "[" + checked_join(separator, map(json_text, yielding(value))) + "]"
     return "{" + checked_join(separator, (f"{quoted(name)}:{json_text(v)}" for name, v in _fields(value))) + "}"
 
 
@@ -218,7 +219,7 @@ def json_object_of(*arrays: Array) -> list[tuple[str, Any]]:
         if len(arrays[0]) % 2:
             raise DataError("array must have even number of elements", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
         pairs = list(zip(arrays[0][::2], arrays[0][1::2], strict=True))
-    if any(key is None for key, _ in pairs):
+    if any(key is None for key, _ in yielding(pairs)):
         raise DataError("null value not allowed for object key", sqlstate="22004")
     return pairs
 
@@ -237,7 +238,7 @@ def json_agg(values: Sequence[Any]) -> str | None:
     """``json_agg``."""
     if not values:
         return None
-    return "[" + checked_join(", ", map(json_element, values)).removeprefix("\n ") + "]"
+    return "[" + checked_join(", ", map(json_element, yielding(values))).removeprefix("\n ") + "]"
 
 
 def json_element(value: Any) -> str:
@@ -254,7 +255,7 @@ def json_object_agg(pairs: Sequence[tuple[Any, Any]]) -> str | None:
     """``json_object_agg``."""
     if not pairs:
         return None
-    return "{ " + checked_join(", ", map(json_member, pairs)) + " }"
+    return "{ " + checked_join(", ", map(json_member, yielding(pairs))) + " }"
 
 
 def json_member(pair: tuple[Any, Any]) -> str:
@@ -265,7 +266,7 @@ def json_member(pair: tuple[Any, Any]) -> str:
 
 def jsonb_object_agg(pairs: Sequence[tuple[Any, Any]]) -> Jsonb | None:
     """``jsonb_object_agg``."""
-    return checked_document(ordered(map(member_node, pairs))) if pairs else None
+    return checked_document(ordered(map(member_node, yielding(pairs)))) if pairs else None
 
 
 def member_node(pair: tuple[Any, Any]) -> tuple[str, Any]:

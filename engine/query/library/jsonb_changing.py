@@ -12,6 +12,7 @@ from exdbsql.engine.query.library.json_paths import require_one_dimension
 from exdbsql.engine.query.library.json_values import quoted
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.value_size import checked_document
@@ -38,10 +39,10 @@ def jsonb_delete_keys(document: Jsonb, keys: Sequence[str | None]) -> Jsonb:
     """``document - keys``."""
     require_one_dimension(keys)
     if members := document.members():
-        return Jsonb.of_root({k: v for k, v in zip(*members) if k not in keys})  # noqa: B905  the argument is slow
+        return Jsonb.of_root({k: v for k, v in yielding(zip(*members)) if k not in keys})  # noqa: B905  the argument is slow
     root = document.root
     if isinstance(root, list):
-        return Jsonb.of_root([n for n in root if not (isinstance(n, str) and n in keys)])
+        return Jsonb.of_root([n for n in yielding(root) if not (isinstance(n, str) and n in keys)])
     raise DataError("cannot delete from scalar", sqlstate=_INVALID)
 
 
@@ -192,8 +193,8 @@ def _changed(node: Any, path: list[str], depth: int, change: _Deletion | _Settin
 def strip_nulls(node: Any) -> Any:
     """A node without the members of objects that are null."""
     if isinstance(node, dict):
-        return {k: strip_nulls(v) for k, v in node.items() if v is not None}
-    return [strip_nulls(n) for n in node] if isinstance(node, list) else node
+        return {k: strip_nulls(v) for k, v in yielding(node.items()) if v is not None}
+    return [strip_nulls(n) for n in yielding(node)] if isinstance(node, list) else node
 
 
 def jsonb_strip_nulls(document: Jsonb) -> Jsonb:
@@ -211,10 +212,10 @@ def _pretty(node: Any, level: int) -> str:
     if isinstance(node, dict):
         if not node:
             return "{\n" + outer + "}"
-        members = [f"{inner}{quoted(k)}: {_pretty(v, level + 1)}" for k, v in node.items()]
+        members = [f"{inner}{quoted(k)}: {_pretty(v, level + 1)}" for k, v in yielding(node.items())]
         return "{\n" + checked_join(",\n", members) + "\n" + outer + "}"
     if isinstance(node, list):
         if not node:
             return "[\n" + outer + "]"
-        return "[\n" + checked_join(",\n", (inner + _pretty(n, level + 1) for n in node)) + "\n" + outer + "]"
+        return "[\n" + checked_join(",\n", (inner + _pretty(n, level + 1) for n in yielding(node))) + "\n" + outer + "]"
     return write(node)

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.json_paths import index_to_read, steps
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values import jsonb as documents
 from exdbsql.schema.values.json_text import write
@@ -90,7 +91,7 @@ def jsonb_contains(document: Jsonb, other: Jsonb) -> bool:
         return True
     a = document.root
     if isinstance(a, list) and not isinstance(b, (list, dict)):
-        return any(_same(node, b) for node in a)
+        return any(_same(node, b) for node in yielding(a))
     return _contains(a, b)
 
 
@@ -101,11 +102,11 @@ def jsonb_contained(document: Jsonb, other: Jsonb) -> bool:
 
 def _contains(a: Any, b: Any) -> bool:
     if isinstance(b, dict):
-        return isinstance(a, dict) and all(k in a and _contains(a[k], v) for k, v in b.items())
+        return isinstance(a, dict) and all(k in a and _contains(a[k], v) for k, v in yielding(b.items()))
     if isinstance(b, list):
         if not isinstance(a, list):
             return False
-        return all(any(_contains(node, wanted) for node in a) for wanted in b)
+        return all(any(_contains(node, wanted) for node in yielding(a)) for wanted in yielding(b))
     return _same(a, b)
 
 
@@ -127,12 +128,12 @@ def jsonb_exists(document: Jsonb, key: str) -> bool:
 
 def jsonb_exists_any(document: Jsonb, keys: Sequence[str | None]) -> bool:
     """``document ?| keys``."""
-    return any(key is not None and jsonb_exists(document, key) for key in steps(keys))
+    return any(key is not None and jsonb_exists(document, key) for key in yielding(steps(keys)))
 
 
 def jsonb_exists_all(document: Jsonb, keys: Sequence[str | None]) -> bool:
     """``document ?& keys``."""
-    return all(key is None or jsonb_exists(document, key) for key in steps(keys))
+    return all(key is None or jsonb_exists(document, key) for key in yielding(steps(keys)))
 
 
 def jsonb_array_length(document: Jsonb) -> int:
@@ -156,22 +157,22 @@ def _object(document: Jsonb, what: str) -> Iterable[tuple[str, Any]]:
 
 def jsonb_array_elements(document: Jsonb) -> list[tuple[Jsonb]]:
     """``jsonb_array_elements``."""
-    return [(Jsonb.of_root(node),) for node in _array(document, "extract elements from")]
+    return [(Jsonb.of_root(node),) for node in yielding(_array(document, "extract elements from"))]
 
 
 def jsonb_array_elements_text(document: Jsonb) -> list[tuple[str | None]]:
     """``jsonb_array_elements_text``."""
-    return [(node_text(node),) for node in _array(document, "extract elements from")]
+    return [(node_text(node),) for node in yielding(_array(document, "extract elements from"))]
 
 
 def jsonb_each(document: Jsonb) -> list[tuple[str, Jsonb]]:
     """``jsonb_each``."""
-    return [(key, Jsonb.of_root(node)) for key, node in _object(document, "call jsonb_each on")]
+    return [(key, Jsonb.of_root(node)) for key, node in yielding(_object(document, "call jsonb_each on"))]
 
 
 def jsonb_each_text(document: Jsonb) -> list[tuple[str, str | None]]:
     """``jsonb_each_text``."""
-    return [(key, node_text(node)) for key, node in _object(document, "call jsonb_each_text on")]
+    return [(key, node_text(node)) for key, node in yielding(_object(document, "call jsonb_each_text on"))]
 
 
 def jsonb_object_keys(document: Jsonb) -> list[tuple[str]]:
@@ -181,7 +182,7 @@ def jsonb_object_keys(document: Jsonb) -> list[tuple[str]]:
 
 def jsonb_to_recordset(document: Jsonb, names: Sequence[str], parsers: Sequence[Any]) -> list[tuple[Any, ...]]:
     """``jsonb_to_recordset(document) AS (names types)``."""
-    return [_record(node, names, parsers) for node in _array(document, "call jsonb_to_recordset on")]
+    return [_record(node, names, parsers) for node in yielding(_array(document, "call jsonb_to_recordset on"))]
 
 
 def jsonb_to_record(document: Jsonb, names: Sequence[str], parsers: Sequence[Any]) -> list[tuple[Any, ...]]:
@@ -202,7 +203,9 @@ def _typed(node: Any, t: Any) -> Any:
     if t.is_json:
         return Jsonb.of_root(node) if t.name == "jsonb" else write(node)
     if t.is_array and isinstance(node, list):
-        return t.coerce([_typed(n, t if isinstance(n, list) and not t.element.is_json else t.element) for n in node])
+        return t.coerce(
+            [_typed(n, t if isinstance(n, list) and not t.element.is_json else t.element) for n in yielding(node)]
+        )
     if t.is_composite and isinstance(node, dict):
         return t.shape(*_record(node, t.shape.names, t.shape.types))
     return t.parse(node if isinstance(node, str) else write(node))

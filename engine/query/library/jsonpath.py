@@ -20,6 +20,7 @@ from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_div
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
 from exdbsql.schema.values.json_text import whole_number
 from exdbsql.schema.values.jsonb import Jsonb, kind
@@ -84,7 +85,7 @@ class PathRun:
 
     def _unwrapped(self, node: Node, current: Any) -> Iterator[Any]:
         """The items, in lax mode the elements in the place of an array."""
-        for item in self.items(node, current):
+        for item in yielding(self.items(node, current)):
             if isinstance(item, list) and not self.strict:
                 yield from item
             else:
@@ -92,7 +93,7 @@ class PathRun:
 
     def _member(self, node: Node, current: Any) -> Iterator[Any]:
         _, inner, name = node
-        for item in self._unwrapped(inner, current):
+        for item in yielding(self._unwrapped(inner, current)):
             if isinstance(item, dict):
                 if name in item:
                     yield item[name]
@@ -157,7 +158,7 @@ class PathRun:
             self.forgiving -= 1
 
     def _filter(self, node: Node, current: Any) -> Iterator[Any]:
-        for item in self._unwrapped(node[1], current):
+        for item in yielding(self._unwrapped(node[1], current)):
             if self.truth(node[2], item) is True:
                 yield item
 
@@ -174,7 +175,7 @@ class PathRun:
                     raise _error("jsonpath item method .size() can only be applied to an array", _ARRAY_NOT_FOUND)
                 yield len(item) if isinstance(item, list) else 1
         else:
-            for item in self._unwrapped(inner, current):
+            for item in yielding(self._unwrapped(inner, current)):
                 yield _double(item) if name == "double" else _rounded(item, name)
 
     def _keyvalue(self, node: Node, current: Any) -> Iterator[Any]:
@@ -188,7 +189,7 @@ class PathRun:
         return (moments.read_moment(item, node[2]) for item in self._unwrapped(node[1], current))
 
     def _sign(self, node: Node, current: Any) -> Iterator[Any]:
-        for item in self._unwrapped(node[2], current):
+        for item in yielding(self._unwrapped(node[2], current)):
             if not _is_number(item):
                 raise _error(f"operand of unary jsonpath operator {node[1]} is not a numeric value", _NUMBER_NOT_FOUND)
             yield negated(item) if node[1] == "-" else item
@@ -265,7 +266,7 @@ class PathRun:
     def _any_true(self, test: Callable[[Any, Any], bool | None], left: list[Any], right: list[Any]) -> bool | None:
         found, unknown = False, False
         for a in left:
-            for b in right:
+            for b in yielding(right):
                 outcome = test(a, b)
                 if outcome is None:
                     if self.strict:
@@ -297,7 +298,7 @@ def _descend(item: Any, level: int, low: int, high: int) -> Iterator[Any]:
     if (not below if low == -1 else level >= low) and (high == -1 or level <= high):
         yield item
     if below and (high == -1 or level < high):
-        for part in below:
+        for part in yielding(below):
             yield from _descend(part, level + 1, low, high)
 
 
@@ -446,7 +447,7 @@ def jsonb_path_query(
     document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False, *, uses_zone: bool = False
 ) -> list[tuple[Jsonb]]:
     """``jsonb_path_query``: the items, one a row."""
-    return [(Jsonb.of_root(item),) for item in _evaluated(document, path, variables, silent, uses_zone)]
+    return [(Jsonb.of_root(item),) for item in yielding(_evaluated(document, path, variables, silent, uses_zone))]
 
 
 def jsonb_path_query_array(

@@ -13,6 +13,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.values.json_text import whole_number
@@ -71,6 +72,8 @@ class _Parser:
         self.tokens: list[tuple[str, str]] = []
         self.at = at = 0
         while text[at:].strip():
+            if preempted:
+                give_way()
             found = _TOKEN.match(text, at)
             if found is None:
                 raise self.failure(text[at:].strip()[0])

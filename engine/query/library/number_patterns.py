@@ -17,6 +17,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.numbers import format_numeric
 
@@ -61,6 +62,8 @@ def number_pattern(template: str) -> Pattern:
     pattern = Pattern()
     at = 0
     while at < len(template):
+        if preempted:
+            give_way()
         if template[at] == '"':
             at = _quoted(template, at + 1, pattern)
             continue
@@ -274,7 +277,7 @@ class _Writer:
 
     def write(self) -> str:
         """The text."""
-        for keyword, text in self.pattern.pieces:
+        for keyword, text in yielding(self.pattern.pieces):
             if not keyword:
                 self.out.append(text)
             elif text in ("9", "0", ".", "D"):

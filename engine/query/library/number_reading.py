@@ -10,6 +10,7 @@ from exdbsql.engine.query.library.number_patterns import Pattern, number_pattern
 from exdbsql.engine.query.library.numeric_functions import numeric_power
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.conversion import unreadable
 
@@ -55,7 +56,7 @@ class _Reader:
 
     def read(self) -> None:
         flags = self.pattern.flags
-        for is_keyword, word in self.pattern.pieces:
+        for is_keyword, word in yielding(self.pattern.pieces):
             if not is_keyword:
                 self.at += 1
             elif word in ("9", "0", ".", "D"):

@@ -21,6 +21,7 @@ from exdbsql.engine.query.runtime.arithmetic import (
     special_quotient,
 )
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, ordered_float
@@ -100,6 +101,8 @@ def factorial(n: int) -> Decimal:
         raise DataError("value overflows numeric format", sqlstate=_OUT_OF_RANGE)
     product = Decimal(1)
     for start in range(1, n + 1, _FACTORS):  # converting one large integer would take quadratic time in C
+        if preempted:
+            give_way()
         product = NUMERIC_CONTEXT.multiply(product, math.prod(range(start, min(start + _FACTORS, n + 1))))
     return product
 
@@ -209,7 +212,7 @@ class RegressionSums:
     def add(self, pairs: Iterable[tuple[float, float]]) -> None:
         """Add (Y, X) pairs."""
         n, sum_x, sum_y, sxx, syy, sxy = self.n, self.sum_x, self.sum_y, self.sxx, self.syy, self.sxy
-        for y, x in pairs:
+        for y, x in yielding(pairs):
             n += 1
             x_before, sum_x = sum_x, sum_x + x
             y_before, sum_y = sum_y, sum_y + y
@@ -311,7 +314,7 @@ def percentiles(function: Any, values: Sequence[Any], fractions: Array | None) -
 def mode_value(values: Sequence[Any]) -> Any:
     """``mode`` of sorted values: the first of the most frequent ones."""
     counts: dict[Any, int] = {}
-    for value in values:
+    for value in yielding(values):
         counts[value] = counts.get(value, 0) + 1
     return max(counts, key=counts.__getitem__) if counts else None
 
@@ -323,7 +326,7 @@ def hypothetical_rank(
 
     `order` says for each key whether it is descending, and whether NULLs come first.
     """
-    members = [row if len(values) > 1 else (row,) for row in rows]
+    members = [row if len(values) > 1 else (row,) for row in yielding(rows)]
     before = [row for row in members if _precedes(row, values, order)]
     if kind == "rank":
         return len(before) + 1

@@ -11,6 +11,7 @@ from typing import Final
 from exdbsql.engine.query.runtime.arithmetic import MAX_SCALE, NUMERIC_CONTEXT, WIDE_CONTEXT, division_by_zero, scale_of
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import new_context
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.numbers import numeric_overflow
 from exdbsql.schema.values.special_numbers import DECIMAL_INFINITY, DECIMAL_NAN
@@ -67,6 +68,8 @@ def _ln(x: Decimal) -> Decimal:
         return new_context(prec=getcontext().prec + 2 * _SIGNIFICANT_DIGITS).plus(x).ln()
     total, power = Decimal(0), offset
     for n in range(1, getcontext().prec // (-offset.adjusted() - 1) + 3):
+        if preempted:
+            give_way()
         total += power / n
         power *= -offset
     return total
@@ -188,6 +191,8 @@ def numeric_gcd(a: Decimal, b: Decimal) -> Decimal:
         return DECIMAL_NAN
     scale = max(scale_of(a), scale_of(b))
     while b:
+        if preempted:
+            give_way()
         a, b = b, WIDE_CONTEXT.remainder(a, b)
     return _scaled(a.copy_abs(), scale)
 

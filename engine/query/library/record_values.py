@@ -7,6 +7,7 @@ from exdbsql.engine.query.library.json_records import json_to_record
 from exdbsql.engine.query.library.json_texts import json_array_elements, raw_members
 from exdbsql.engine.query.library.jsonb_reading import jsonb_array_elements, jsonb_to_record
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.record import Record, Shape
@@ -32,12 +33,12 @@ def with_field(shape: Shape, record: Record | None, at: int, value: Any) -> Reco
 
 def as_records(shape: Shape, rows: Iterable[tuple[Any, ...]]) -> Rows:
     """Rows of several columns as rows of one record."""
-    return [(Record(row, shape),) for row in rows]
+    return [(Record(row, shape),) for row in yielding(rows)]
 
 
 def record_fields(shape: Shape, rows: Iterable[tuple[Record | None]]) -> Rows:
     """Rows of one record as rows of its fields, which must have the types of `shape`."""
-    return [(None,) * len(shape.attributes) if one is None else _checked(shape, one) for (one,) in rows]
+    return [(None,) * len(shape.attributes) if one is None else _checked(shape, one) for (one,) in yielding(rows)]
 
 
 def _checked(shape: Shape, record: Record) -> tuple[Any, ...]:
@@ -82,4 +83,4 @@ def populate_recordset(shape: Shape, base: Record | None, document: Jsonb | str 
     if document is None:
         return []
     objects = jsonb_array_elements(document) if isinstance(document, Jsonb) else json_array_elements(document)
-    return [(populate_record(shape, base, one),) for (one,) in objects]
+    return [(populate_record(shape, base, one),) for (one,) in yielding(objects)]

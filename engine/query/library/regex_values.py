@@ -10,6 +10,7 @@ from exdbsql.engine.query.runtime.posix_syntax import with_options
 from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, compiled, regular_expression
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.size_limits import SMALL, check_size, checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
@@ -80,13 +81,13 @@ def regexp_match(text: str, pattern: str, flags: str = "") -> Array | None:
 def regexp_matches(text: str, pattern: str, flags: str = "") -> list[tuple[Array]]:
     """``regexp_matches``."""
     matches = expression(pattern, flags).matches(text, limit=None if "g" in flags else 1)
-    return [(_groups(found),) for found in matches]
+    return [(_groups(found),) for found in yielding(matches)]
 
 
 def regexp_split(text: str, pattern: str, flags: str = "") -> list[str]:
     """The parts between the matches; a match of nothing at the ends, or right after a match, divides nothing."""
     parts, end = [], 0
-    for found in expression(pattern, flags).matches(text):
+    for found in yielding(expression(pattern, flags).matches(text)):
         if found.end() == found.start() and (found.start() in (0, len(text)) or found.start() == end):
             continue
         parts.append(text[end : found.start()])
@@ -101,7 +102,7 @@ def regexp_split_to_array(text: str, pattern: str, flags: str = "") -> Array:
 
 def regexp_split_to_table(text: str, pattern: str, flags: str = "") -> list[tuple[str]]:
     """``regexp_split_to_table``."""
-    return [(part,) for part in regexp_split(text, pattern, flags)]
+    return [(part,) for part in yielding(regexp_split(text, pattern, flags))]
 
 
 def regexp_count(text: str, pattern: str, start: int = 1, flags: str = "") -> int:

@@ -6,6 +6,8 @@ import operator
 from collections.abc import Callable
 from typing import Any, Final
 
+from exdbsql.schema.base.preemption import yielding
+
 _OPERATORS: Final[dict[str, Callable[[Any, Any], bool]]] = {
     "<": operator.lt,
     "<=": operator.le,
@@ -16,7 +18,7 @@ _OPERATORS: Final[dict[str, Callable[[Any, Any], bool]]] = {
 
 def ordered_as(op: str, pairs: tuple[Callable[[], tuple[Any, Any]], ...]) -> bool | None:
     """Whether two rows of one width are in an order; the first pair of values that differ decides, and NULL in it makes it NULL."""
-    for pair in pairs:
+    for pair in yielding(pairs):
         left, right = pair()
         if left is None or right is None:
             return None

@@ -14,8 +14,7 @@ from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
 
 _BATCH: Final = 250
-"""Rows built by one call into C. The statement can be cancelled between calls. The number is below the threshold of the
-garbage collector, whose callbacks swallow an exception that arrives while they run."""
+"""Rows built by one call into C. The statement can be cancelled between calls."""
 
 
 def series_of_numbers(start: int, stop: int, step: int = 1) -> list[tuple[int]]:

@@ -7,6 +7,7 @@ from exdbsql.engine.query.library.regex_values import substring_pattern
 from exdbsql.engine.query.runtime.regular_expressions import Expression, regular_expression
 from exdbsql.engine.query.runtime.text import check_escape
 from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
 
 _TRANSLATED: Final = {"%": ".*", "_": ".", "(": "(?:", **{sign: f"\\{sign}" for sign in "\\.^$"}}
@@ -42,6 +43,8 @@ def similar_substring(text: str, pattern: str, escape: str) -> str | None:
     for start in range(len(text) + 1):
         if first.fullmatch(text[:start]) and rest.fullmatch(text[start:]):
             for end in range(len(text), start - 1, -1):
+                if preempted:
+                    give_way()
                 if third.fullmatch(text[end:]) and second.fullmatch(text[start:end]):
                     return text[start:end]
     # A constraint such as a word boundary depends on the text around its part.
@@ -60,6 +63,8 @@ def _parts(pattern: str, escape: str) -> list[str]:
     parts: list[list[str]] = [[]]
     at = depth = 0
     while at < len(pattern):
+        if preempted:
+            give_way()
         piece = translated = pattern[at]
         if piece == escape:
             piece = pattern[at : at + 2]
@@ -86,7 +91,7 @@ def like_escape(pattern: str, escape: str) -> str:
     """The LIKE pattern with a backslash as its escape character. PostgreSQL prints ESCAPE as a call of this function."""
     check_escape(escape)
     out, escaped = [], False
-    for c in pattern:
+    for c in yielding(pattern):
         out.append(c if escaped else "\\" if c == escape else c * 2 if c == "\\" else c)
         escaped = not escaped and c == escape
     return "".join(out)

@@ -3,6 +3,8 @@
 from struct import iter_unpack, unpack
 from typing import Final
 
+from exdbsql.schema.base.preemption import yielding
+
 _MASK: Final = 0xFFFFFFFF
 
 
@@ -24,7 +26,7 @@ def hash_text_extended(text: str, seed: int) -> int:
     if seed:
         a, b, c = _mixed(a + (seed >> 32), b + seed, c)
     whole = len(data) // 12 * 12
-    for x, y, z in iter_unpack("<3I", data[:whole]):
+    for x, y, z in yielding(iter_unpack("<3I", data[:whole])):
         a, b, c = _mixed(a + x, b + y, c + z)
     x, y, z = unpack("<3I", data[whole:].ljust(12, b"\0"))
     a, b, c = a + x, b + y, c + (z << 8)

@@ -11,6 +11,7 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import INTEGER
@@ -104,14 +105,14 @@ def normalize(text: str, form: str = "NFC") -> str:
     convert = partial(unicodedata.normalize, form.upper())  # type: ignore[arg-type]  # one of the four
     if len(text) > _MAX_COMBINING and not text.isascii():
         _check_combining(text)
-        check_size(sum(byte_length(convert(text[at : at + SMALL])) for at in range(0, len(text), SMALL)))
+        check_size(sum(byte_length(convert(text[at : at + SMALL])) for at in range(0, len(text), SMALL) if give_way()))
     return convert(text)
 
 
 def _check_combining(text: str) -> None:
     """Refuse a long run of combining characters, which `unicodedata` sorts in quadratic time."""
     run = 0
-    for character in text:
+    for character in yielding(text):
         run = run + 1 if unicodedata.combining(unicodedata.normalize("NFKD", character)[0]) else 0
         if run > _MAX_COMBINING:
             message = f"cannot normalize more than {_MAX_COMBINING} consecutive combining characters"
@@ -133,6 +134,8 @@ def parse_ident(text: str, strict: bool = True) -> Array:
     """``parse_ident``: the parts of a qualified name. Unless `strict`, other text may follow it."""
     parts, rest = [], text.strip()
     while True:
+        if preempted:
+            give_way()
         found = re.match(r'\s*(?:"((?:[^"]|"")+)"|([A-Za-z_\x80-\U0010ffff][\w$]*))\s*', rest)
         if found is None:
             raise DataError(f'string is not a valid identifier: "{text}"', sqlstate=_INVALID)

@@ -15,7 +15,9 @@ from exdbsql.engine.query.runtime.arithmetic import (
     numeric_divide,
     out_of_range,
 )
+from exdbsql.engine.query.runtime.ordering import sorted_in_runs
 from exdbsql.engine.query.runtime.variances import running_spreads, variance_of_sums
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.size_limits import check_size
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.special_numbers import ordered_float, special
@@ -76,12 +78,12 @@ def avg_float(values: Sequence[float]) -> float | None:
 
 def sum_interval(values: Sequence[Interval]) -> Interval | None:
     """Sum of intervals."""
-    return sum(values, Interval()) if values else None
+    return sum(yielding(values), Interval()) if values else None
 
 
 def avg_interval(values: Sequence[Interval]) -> Interval | None:
     """Mean of intervals."""
-    return sum(values, Interval()) / len(values) if values else None
+    return sum(yielding(values), Interval()) / len(values) if values else None
 
 
 def has_nan(values: Sequence[Any]) -> bool:
@@ -134,17 +136,17 @@ def string_agg(pairs: Sequence[tuple[AnyStr, AnyStr | None]]) -> AnyStr | None:
 
 def sorted_distinct(values: Sequence[Any], reverse: bool = False, nulls_first: bool | None = None) -> list[Any]:
     """Each value once, in order; NULL is the greatest unless `nulls_first` places it."""
-    found = set(values)
+    found = set(yielding(values))
     nulls = [None] if None in found else []
     found.discard(None)
-    ordered = sorted(found, reverse=reverse)
+    ordered = sorted_in_runs(found, reverse=reverse)
     return [*nulls, *ordered] if (reverse if nulls_first is None else nulls_first) else [*ordered, *nulls]
 
 
 def variance_numeric(values: Sequence[Any], population: bool = False, root: bool = False) -> Decimal | None:
     """Variance of exact numbers, or its square root."""
     with localcontext(WIDE_CONTEXT):
-        total, squares = sum(values, _ZERO), sum(map(mul, values, values), _ZERO)
+        total, squares = sum(values, _ZERO), sum(map(mul, yielding(values), values), _ZERO)
     return variance_of_sums(len(values), total, squares, population=population, root=root)
 
 

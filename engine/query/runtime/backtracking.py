@@ -10,6 +10,7 @@ from math import inf, log2
 from re import _parser  # type: ignore[attr-defined]  # it is not documented
 from typing import Any, Final
 
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import NotSupportedError
 
 _STEPS: Final = 2**20
@@ -49,7 +50,7 @@ def _steps(tree: Tree, flags: int, length: int) -> float:
 def _ways(tree: Tree, length: int) -> float:
     """In how many ways the expression may match from one place on: each is tried if what follows never matches."""
     ways = 1.0
-    for operation, argument in tree:
+    for operation, argument in yielding(tree):
         ways *= _ways_of(str(operation), argument, length)
         if ways > _STEPS:
             break

@@ -9,6 +9,7 @@ from hashlib import blake2b
 from typing import Any
 
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.types.codec import pack
 
@@ -29,7 +30,9 @@ def table_digest(transaction: Transaction, name: str) -> str:
 
 def hash_sum(rows: Iterable[Sequence[Any]]) -> int:
     """The sum of the hashes of some rows."""
-    return sum(int.from_bytes(blake2b(pack(list(row)), digest_size=_BITS // 8).digest(), "big") for row in rows)
+    return sum(
+        int.from_bytes(blake2b(pack(list(row)), digest_size=_BITS // 8).digest(), "big") for row in yielding(rows)
+    )
 
 
 def digest_text(total: int, count: int) -> str:

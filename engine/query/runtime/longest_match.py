@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.backtracking import Tree, exclude_each_other
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import OperationalError
 
 _STEPS: Final = 2**22
@@ -129,7 +130,7 @@ class EndFinder:
         steps = [self._step(operation, argument) for operation, argument in tree]
 
         def go(walk: _Walk, places: Places) -> Places:
-            for step in steps:
+            for step in yielding(steps):
                 places = step(walk, places)
             return places
 
@@ -153,16 +154,20 @@ class EndFinder:
         def go(walk: _Walk, places: Places) -> Places:
             walk.spend(len(places))
             text = walk.text
-            return {found.end() for place in places if (found := match(text, place)) is not None}
+            return {found.end() for place in yielding(places) if (found := match(text, place)) is not None}
 
         return go
 
     def _repeat(self, least: int, most: Any, body: _Step) -> _Step:
         def go(walk: _Walk, places: Places) -> Places:
             for _ in range(least):
+                if preempted:
+                    give_way()
                 places = body(walk, places)
             reached, new, times = set(places), places, least
             while new and times < most:
+                if preempted:
+                    give_way()
                 new = body(walk, new) - reached
                 reached |= new
                 times += 1

@@ -8,15 +8,16 @@ Top-N selection uses the best value of each chunk to skip chunks that cannot con
 """
 
 from bisect import bisect_right
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from decimal import InvalidOperation
 from functools import partial
 from itertools import islice
-from math import isnan
+from math import isnan, isqrt
 from operator import is_, itemgetter
+from types import FunctionType
 from typing import Any, Final
 
-from exdbsql.schema.base.preemption import give_way, is_scheduled, preempted
+from exdbsql.schema.base.preemption import give_way, is_scheduled, preempted, yielding
 
 Key = tuple[int, bool, bool]
 """(position in the row, descending, NULLs first)."""
@@ -43,31 +44,45 @@ def _sorted_by(rows: Sequence[Any], at: int, descending: bool, nulls_first: bool
     read = itemgetter(at)
     try:
         if type(read(rows[0])) is not float or not isnan(sum(map(read, rows))):
-            return _sorted_in_runs(rows, read, descending)
+            return sorted_in_runs(rows, read, descending)
     except (TypeError, InvalidOperation):
         pass
     nulls: list[Any] = []
     nans: list[Any] = []
     others: list[Any] = []
-    for row in rows:
+    for row in yielding(rows):
         value = row[at]
         (nulls if value is None else nans if value != value else others).append(row)  # noqa: PLR0124  NaN alone
-    others = _sorted_in_runs(others, read, descending)
+    others = sorted_in_runs(others, read, descending)
     ordered = nans + others if descending else others + nans
     return nulls + ordered if nulls_first else ordered + nulls
 
 
-def _sorted_in_runs(rows: Sequence[Any], read: Callable[[Any], Any], descending: bool) -> list[Any]:
-    """A stable sort with yield points. It sorts runs, and then merges them one key range at a time.
+def _compares_in_python(value: Any) -> bool:
+    if type(value) is tuple:
+        return any(map(_compares_in_python, value))
+    return isinstance(type(value).__lt__, FunctionType)
 
-    That is slower than one call of `sorted`, so only a thread that shares a server with other clients does it.
+
+def sorted_in_runs(items: Collection[Any], key: Callable[[Any], Any] | None = None, reverse: bool = False) -> list[Any]:
+    """`sorted` with yield points. It sorts runs, and then merges them one key range at a time.
+
+    That is slower than one call, so it is used only for slow comparisons, or beside the other clients of a server.
     """
-    if len(rows) <= 4 * _RUN or not is_scheduled():
-        return sorted(rows, key=read, reverse=descending)
-    if descending:
-        rows = rows[::-1]
-    runs = [sorted(rows[at : at + _RUN], key=read) for at in range(0, len(rows), _RUN) if give_way()]
-    samples = sorted(read(row) for run in runs for row in run[:: max(1, _RUN // len(runs))])
+    if len(items) <= _RUN // 10:
+        return sorted(items, key=key, reverse=reverse)
+    read = key or (lambda item: item)
+    if _compares_in_python(read(next(iter(items)))):
+        size = max(_FEW, 4 * isqrt(len(items)))
+    elif len(items) > 4 * _RUN and is_scheduled():
+        size = _RUN
+    else:
+        return sorted(items, key=key, reverse=reverse)
+    rows = list(items)
+    if reverse:
+        rows.reverse()
+    runs = [sorted(rows[at : at + size], key=key) for at in range(0, len(rows), size) if give_way()]
+    samples = sorted(read(row) for run in runs for row in run[:: max(1, size // len(runs))])
     starts = [0] * len(runs)
     out: list[Any] = []
     for bound in [*samples[len(runs) :: len(runs)], max(read(run[-1]) for run in runs)]:
@@ -77,9 +92,9 @@ def _sorted_in_runs(rows: Sequence[Any], read: Callable[[Any], Any], descending:
             start = starts[number]
             end = starts[number] = bisect_right(run, bound, start, key=read)
             merged += run[start:end]
-        merged.sort(key=read)
+        merged.sort(key=key)
         out += merged
-    if descending:
+    if reverse:
         out.reverse()
     return out
 
@@ -121,7 +136,7 @@ def first_of_presorted(rows: Iterator[Any], count: int | None, keys: Sequence[Ke
     if found:
         leading = itemgetter(*[key[0] for key in keys[:presorted]])
         last = leading(found[-1])
-        for row in rows:
+        for row in yielding(rows):
             if leading(row) != last:
                 break
             found.append(row)
@@ -163,6 +178,7 @@ def _candidates(rows: Sequence[Any], count: int, key: Key) -> Sequence[Any]:
 
 
 NAMES: Final[dict[str, object]] = {
+    "sorted_in_runs": sorted_in_runs,
     "sorted_rows": sorted_rows,
     "first_rows": first_rows,
     "first_of_presorted": first_of_presorted,

@@ -5,6 +5,7 @@ from itertools import chain, zip_longest
 from typing import Any
 
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.preemption import yielding
 
 
 class Spool:
@@ -48,19 +49,19 @@ class Rescan:
 
 def zipped_rows(widths: Sequence[int], *sources: Iterable[Row]) -> Iterator[Row]:
     """The rows of several functions side by side. Shorter results are padded with NULLs."""
-    for rows in zip_longest(*sources):
+    for rows in yielding(zip_longest(*sources)):
         yield sum(((None,) * width if row is None else row for width, row in zip(widths, rows, strict=True)), ())
 
 
 def numbered_rows(rows: Iterable[Row]) -> Iterator[Row]:
     """Each row followed by its number, from 1."""
-    return ((*row, number) for number, row in enumerate(rows, 1))
+    return ((*row, number) for number, row in enumerate(yielding(rows), 1))
 
 
 def distinct_rows(rows: Iterable[Row]) -> Iterator[Row]:
     """The first occurrence of each row."""
     seen = set()
-    for row in rows:
+    for row in yielding(rows):
         if row not in seen:
             seen.add(row)
             yield row

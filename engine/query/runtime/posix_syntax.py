@@ -11,6 +11,7 @@ from functools import cache
 from itertools import groupby
 from typing import Final
 
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError, NotSupportedError
 
 ASCII_CLASSES: Final = {
@@ -114,6 +115,8 @@ class PatternReader:
         """The pattern, piece by piece."""
         out: list[str] = []
         while self._at < len(self._pattern):
+            if preempted:
+                give_way()
             out.append(self._part())
         return out
 
@@ -173,6 +176,8 @@ class PatternReader:
         if self._pattern.startswith("]", self._at):
             out.append(self._taken(1, r"\]"))
         while (character := self._pattern[self._at : self._at + 1]) != "]":
+            if preempted:
+                give_way()
             if not character:
                 raise DataError("invalid regular expression: brackets [] not balanced", sqlstate="2201B")
             out.append(self._element(character))

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from math import isfinite
 
 from exdbsql.engine.query.runtime.arithmetic import check_float
+from exdbsql.schema.base.preemption import yielding
 
 
 def sum_real(values: Sequence[float]) -> float | None:
@@ -12,7 +13,7 @@ def sum_real(values: Sequence[float]) -> float | None:
     if not values:
         return None
     total = array("f", [0.0])
-    for value in values:
+    for value in yielding(values):
         total[0] += value
     return total[0] if isfinite(total[0]) else check_float(total[0], *values)
 
@@ -20,6 +21,6 @@ def sum_real(values: Sequence[float]) -> float | None:
 def running_reals(values: Sequence[float]) -> list[float]:
     """The sums of the first 1, 2, 3, ... values, not checked for overflow."""
     sums = array("f", values)
-    for i in range(1, len(sums)):
+    for i in yielding(range(1, len(sums))):
         sums[i] += sums[i - 1]
     return sums.tolist()

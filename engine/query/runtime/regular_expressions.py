@@ -25,7 +25,7 @@ from exdbsql.engine.query.runtime.search_process import SpanMatch, search_in_chi
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
 
@@ -118,6 +118,8 @@ class Expression:
     def _whole_matches(self, ends: EndFinder, text: str, start: int) -> Iterator[Match]:
         budget = Budget()
         while start <= len(text) and (found := self._first(text, start, budget)) is not None:
+            if preempted:
+                give_way()
             found = self._whole(found, ends, text, budget)
             yield found
             start = found.end() if found.end() > found.start() else found.end() + 1
@@ -128,7 +130,7 @@ class Expression:
         """`text` with its first `limit` matches replaced."""
         parts: list[str] = []
         end = 0
-        for found in self.matches(text, start, limit):
+        for found in yielding(self.matches(text, start, limit)):
             parts += (text[end : found.start()], new(found))
             end = found.end()
         return checked_join("", [*parts, text[end:]])

@@ -8,6 +8,7 @@ from operator import itemgetter
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
 from exdbsql.schema.values.array import Array
 
@@ -35,7 +36,7 @@ def scalar_row(rows: Sequence[tuple[Any, ...]]) -> tuple[Any, ...] | None:
 def row_in(row: tuple[Any, ...], rows: Iterable[tuple[Any, ...]]) -> bool | None:
     """Three-valued ``row IN rows``."""
     unknown = False
-    for candidate in rows:
+    for candidate in yielding(rows):
         result: bool | None = True
         for a, b in zip(row, candidate, strict=True):
             if a is None or b is None:
@@ -55,7 +56,7 @@ class ValueSet:
     __slots__ = ("has_null", "is_empty", "values")
 
     def __init__(self, rows: Iterable[tuple[Any, ...]]) -> None:
-        self.values = {row[0] for row in rows}
+        self.values = {row[0] for row in yielding(rows)}
         self.is_empty = not self.values
         self.has_null = None in self.values
         self.values.discard(None)
@@ -87,7 +88,7 @@ def tried(compute: Callable[[], Any]) -> tuple[bool, Any]:
 def quantified(value: Any, values: Iterable[Any], compare: Callable[[Any, Any], bool], every: bool) -> bool | None:
     """Three-valued ``value op ANY (values)`` or ALL."""
     unknown = False
-    for other in values:
+    for other in yielding(values):
         if value is None or other is None:
             unknown = True
         elif compare(value, other) is not every:
@@ -99,10 +100,10 @@ def intersect(left: list[Any], right: list[Any], every: bool) -> list[Any]:
     """Rows that are in both; ALL: as often as in both."""
     if not every:
         other = set(right)
-        return [row for row in dict.fromkeys(left) if row in other]
+        return [row for row in yielding(dict.fromkeys(left)) if row in other]
     counts = Counter(right)
     out = []
-    for row in left:
+    for row in yielding(left):
         if counts[row] > 0:
             counts[row] -= 1
             out.append(row)
@@ -113,10 +114,10 @@ def except_(left: list[Any], right: list[Any], every: bool) -> list[Any]:
     """Rows of left that are not in right; ALL: as often as they are more."""
     if not every:
         other = set(right)
-        return [row for row in dict.fromkeys(left) if row not in other]
+        return [row for row in yielding(dict.fromkeys(left)) if row not in other]
     counts = Counter(right)
     out = []
-    for row in left:
+    for row in yielding(left):
         if counts[row] > 0:
             counts[row] -= 1
         else:
@@ -127,7 +128,7 @@ def except_(left: list[Any], right: list[Any], every: bool) -> list[Any]:
 def distinct_on(rows: list[tuple[Any, ...]], key: Callable[[tuple[Any, ...]], Any]) -> list[tuple[Any, ...]]:
     """The first row of each key."""
     seen: dict[Any, tuple[Any, ...]] = {}
-    for row in rows:
+    for row in yielding(rows):
         seen.setdefault(key(row), row)
     return list(seen.values())
 
@@ -193,7 +194,7 @@ def full_join(
     """
     table: dict[Any, list[int]] = defaultdict(list)
     if right_key is not None:
-        for i, row in enumerate(right):
+        for i, row in enumerate(yielding(right)):
             key = right_key(row)
             if key is not None:
                 table[key].append(i)
@@ -203,7 +204,7 @@ def full_join(
     for row in left:
         candidates: Sequence[int] = everything if left_key is None else table.get(left_key(row), EMPTY)
         found = False
-        for i in candidates:
+        for i in yielding(candidates):
             if condition is None or condition(row, right[i]):
                 found = True
                 matched[i] = 1

@@ -8,6 +8,7 @@ from typing import Any, AnyStr, Final
 from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size, checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.text_types import utf8
@@ -61,7 +62,7 @@ def _matches_long_text(text: str, parts: list[str], flags: int) -> bool:
             return False
         search, width = re.compile(part, flags).search, _width(part)
         step = _MAX_STEPS // width + 1
-        searches = (search(text, at, at + step + width) for at in range(found.end(), len(text), step))
+        searches = (search(text, at, at + step + width) for at in range(found.end(), len(text), step) if give_way())
         found = next(filter(None, searches), None)
     tail = len(text) - _width(last)
     return found is not None and found.end() <= tail and re.compile(last, flags).match(text, tail) is not None
@@ -77,6 +78,8 @@ def _between_percents(pattern: str, escape: str) -> list[str]:
     parts = [""]
     i = 0
     while i < len(pattern):
+        if preempted:
+            give_way()
         c = pattern[i]
         if escape and c == escape:
             i += 1
@@ -219,8 +222,12 @@ def trimmed(text: AnyStr, characters: AnyStr, left: bool = True, right: bool = T
     unwanted = set(characters)
     start, end = 0, len(text)
     while left and start < end and text[start] in unwanted:
+        if preempted:
+            give_way()
         start += 1
     while right and start < end and text[end - 1] in unwanted:
+        if preempted:
+            give_way()
         end -= 1
     return text[start:end]
 
@@ -253,7 +260,7 @@ def _field(text: str, delimiter: str, index: int) -> str:
     if index < 0:
         return ""
     start = 0
-    for _ in range(index):
+    for _ in yielding(range(index)):
         found = text.find(delimiter, start)
         if found < 0:
             return ""
@@ -265,10 +272,12 @@ def _field(text: str, delimiter: str, index: int) -> str:
 def translate(text: str, old: str, new: str) -> str:
     """Characters of `old` replaced by those of `new` at the same place, or removed."""
     table: dict[int, str | None] = {}
-    for i, c in enumerate(old):
+    for i, c in enumerate(yielding(old)):
         table.setdefault(ord(c), new[i] if i < len(new) else None)
     if len(text) > SMALL:
-        return checked_join("", (text[at : at + SMALL].translate(table) for at in range(0, len(text), SMALL)))
+        return checked_join(
+            "", (text[at : at + SMALL].translate(table) for at in range(0, len(text), SMALL) if give_way())
+        )
     return text.translate(table)
 
 

@@ -5,6 +5,7 @@ from decimal import Decimal
 from math import isfinite
 
 from exdbsql.engine.query.runtime.arithmetic import WIDE_CONTEXT, check_float, numeric_divide, rounded_root, scale_of
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN
 
 
@@ -33,7 +34,7 @@ def running_spreads(values: Iterable[float]) -> Iterator[float]:
         DataError: 22003, finite values overflow the sum.
     """
     total = spread = 0.0
-    for count, value in enumerate(values, 1):
+    for count, value in enumerate(yielding(values), 1):
         before, total = total, total + value
         deviation = value * count - total
         spread += deviation * deviation / (count * (count - 1) or 1)

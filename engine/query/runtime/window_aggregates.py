@@ -35,6 +35,7 @@ from exdbsql.engine.query.runtime.window_ranges import (
     slices,
     sliding_extremes,
 )
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.special_numbers import ordered_float
 
 _NARROW: Final = 24
@@ -126,12 +127,12 @@ def _running_numerics(mine: Sequence[Any]) -> list[Any]:
 
 
 def _running_means(mine: Sequence[float]) -> list[Any]:
-    return list(map(truediv, accumulate(mine), count(1)))
+    return list(map(truediv, accumulate(yielding(mine)), count(1)))
 
 
 def _running_numeric_means(mine: Sequence[Any]) -> list[Any]:
     with localcontext(NUMERIC_CONTEXT):
-        return list(map(numeric_divide, accumulate(mine), count(1)))
+        return list(map(numeric_divide, accumulate(yielding(mine)), count(1)))
 
 
 def _running_variances(*, root: bool, population: bool) -> Callable[[Sequence[Any]], list[Any]]:
@@ -139,7 +140,7 @@ def _running_variances(*, root: bool, population: bool) -> Callable[[Sequence[An
 
     def made(mine: Sequence[Any]) -> list[Any]:
         with localcontext(WIDE_CONTEXT):
-            totals, squares = accumulate(mine, initial=_ZERO), accumulate(map(mul, mine, mine), initial=_ZERO)
+            totals, squares = accumulate(mine, initial=_ZERO), accumulate(map(mul, yielding(mine), mine), initial=_ZERO)
             return list(map(partial(variance_of_sums, population=population, root=root), count(), totals, squares))[1:]
 
     return made
@@ -150,7 +151,7 @@ def _running_float_variances(*, root: bool, population: bool) -> Callable[[Seque
 
     def made(mine: Sequence[float]) -> list[Any]:
         spreads = enumerate(running_spreads(mine), 1 if population else 0)
-        variances = [spread / divisor if divisor else None for divisor, spread in spreads]
+        variances = [spread / divisor if divisor else None for divisor, spread in yielding(spreads)]
         return [variance and ordered_float(sqrt(variance)) for variance in variances] if root else variances
 
     return made
@@ -182,15 +183,15 @@ def sliding(mine: Sequence[Any], start: int, end: int, aggregation: Aggregation)
 
 
 def _sliding_sums(shifted: list[Iterator[Any]], width: int) -> list[Any]:
-    return list(map(sum, zip(*shifted, strict=True)))
+    return list(map(sum, yielding(zip(*shifted, strict=True))))
 
 
 def _sliding_means(shifted: list[Iterator[Any]], width: int) -> list[Any]:
-    return list(map(truediv, map(sum, zip(*shifted, strict=True)), repeat(width)))
+    return list(map(truediv, yielding(map(sum, yielding(zip(*shifted, strict=True)))), repeat(width)))
 
 
 def _sliding_by(function: Callable[..., Any]) -> Callable[[list[Iterator[Any]], int], list[Any]]:
-    return lambda shifted, width: list(map(function, zip(*shifted, strict=True)))
+    return lambda shifted, width: list(map(function, yielding(zip(*shifted, strict=True))))
 
 
 # any frames
@@ -210,6 +211,8 @@ def over_frames(mine: Sequence[Any], frames: Frames, aggregation: Aggregation, t
     results: list[Any] = []
     last_frame, last = None, None
     for place, frame in enumerate(frames):
+        if preempted:
+            give_way()
         if frame != last_frame or ties:
             last = reader([(r.start, r.stop) for r in places_of(frame, place, ties)])
             last_frame = frame
@@ -224,18 +227,24 @@ def _without_holes(mine: Sequence[Any], frames: Frames, aggregation: Aggregation
         quick = aggregation.moving.over(mine, frames, function, keeps_nulls)
         if quick is not None:
             return quick
-    lows, highs = [f[0] for f in frames], [f[1] for f in frames]
+    lows, highs = [f[0] for f in yielding(frames)], [f[1] for f in yielding(frames)]
     if kind in ("count", "sum_bigint"):
         counts = counts_of(mine) if aggregation.has_holes else range(len(mine) + 1)
-        numbers = [counts[b] - counts[a] for a, b in frames] if aggregation.has_holes else list(map(sub, highs, lows))
+        numbers = (
+            [counts[b] - counts[a] for a, b in yielding(frames)]
+            if aggregation.has_holes
+            else list(map(sub, highs, lows))
+        )
         if kind == "count":
             return numbers
         sums = prefix_sums(mine, 0)
-        return _in_range([sums[b] - sums[a] if n else None for a, b, n in zip(lows, highs, numbers, strict=True)])
+        return _in_range(
+            [sums[b] - sums[a] if n else None for a, b, n in zip(yielding(lows), highs, numbers, strict=True)]
+        )
     if sum(highs) - sum(lows) <= _NARROW * len(mine):
         if aggregation.is_full(mine):
-            return [function(mine[a:b]) for a, b in frames]
-        return [of_list(mine[a:b], function, keeps_nulls) for a, b in frames]
+            return [function(mine[a:b]) for a, b in yielding(frames)]
+        return [of_list(mine[a:b], function, keeps_nulls) for a, b in yielding(frames)]
     if kind in ("min_value", "max_value"):
         return sliding_extremes(mine, frames, kind == "max_value")
     return None
@@ -246,7 +255,7 @@ def ends_repeated(results: Sequence[Any], groups: Sequence[int]) -> list[Any]:
     if len(groups) > len(results):  # no two rows are equal
         return list(results)
     out: list[Any] = []
-    for start, end in zip(groups, islice(groups, 1, None), strict=False):
+    for start, end in zip(yielding(groups), islice(groups, 1, None), strict=False):
         out += repeat(results[end - 1], end - start)
     return out
 

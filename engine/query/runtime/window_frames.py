@@ -12,6 +12,7 @@ from datetime import date
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
@@ -114,7 +115,7 @@ def groups_frames(groups: Sequence[int], start: int | None, end: int | None) -> 
     """GROUPS: the same, counting groups of equal rows."""
     last = len(groups) - 1
     frames: list[tuple[int, int]] = []
-    for n in range(last):
+    for n in yielding(range(last)):
         low = 0 if start is None else groups[min(max(0, n + start), last)]
         high = groups[last] if end is None else groups[max(0, min(last, n + end + 1))]
         frames += [(low, max(low, high))] * (groups[n + 1] - groups[n])
@@ -141,7 +142,7 @@ def range_frames(
     ordered = values[first:last]
     ascending = [_negated(v) for v in ordered] if descending else ordered
     frames: list[tuple[int, int]] = []
-    for n in range(len(groups) - 1):
+    for n in yielding(range(len(groups) - 1)):
         low_peer, high_peer = groups[n], groups[n + 1]
         value = values[low_peer]
         if not first <= low_peer < last:
@@ -193,7 +194,7 @@ def with_holes(frames: Sequence[tuple[int, int]], groups: Sequence[int], exclude
     """The frames without what EXCLUDE takes out of them; one row is left of a group by EXCLUDE TIES (see `ties`)."""
     out = []
     for n in range(len(groups) - 1):
-        for place in range(groups[n], groups[n + 1]):
+        for place in yielding(range(groups[n], groups[n + 1])):
             low, high = frames[place]
             hole = (place, place + 1) if exclude == "current row" else (groups[n], groups[n + 1])
             start, stop = max(low, hole[0]), min(high, hole[1])

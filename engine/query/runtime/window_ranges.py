@@ -26,6 +26,7 @@ from exdbsql.engine.query.runtime.arithmetic import (
 )
 from exdbsql.engine.query.runtime.real_sums import sum_real
 from exdbsql.engine.query.runtime.variances import variance_of_sums
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.values.special_numbers import SpecialNumeric, ordered_float
 
 
@@ -49,7 +50,7 @@ def sliding_extremes(mine: Sequence[Any], frames: Any, largest: bool) -> list[An
     results = []
     candidates: deque[int] = deque()
     taken = last_low = 0
-    for low, high in frames:
+    for low, high in yielding(frames):
         if low < last_low or high < taken:
             return None
         last_low = low
@@ -139,12 +140,12 @@ def _tree_reader(
         def joined(a: Any, b: Any) -> Any:
             return b if a is None else a if b is None else combine(a, b)
 
-        for node in range(size - 1, 0, -1):
+        for node in yielding(range(size - 1, 0, -1)):
             tree[node] = joined(tree[2 * node], tree[2 * node + 1])
 
         def read(ranges: list[tuple[int, int]]) -> Any:
             found = None
-            for a, b in ranges:
+            for a, b in yielding(ranges):
                 left, right = None, None
                 a, b = a + size, b + size
                 while a < b:

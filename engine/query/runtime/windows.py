@@ -14,9 +14,11 @@ from operator import itemgetter, le, ne, or_
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.runtime.aggregation import has_nan
+from exdbsql.engine.query.runtime.ordering import sorted_in_runs
 from exdbsql.engine.query.runtime.window_aggregates import Aggregation, ends_repeated, over_frames, running, sliding
 from exdbsql.engine.query.runtime.window_frames import RUNNING, WHOLE, WindowFrame, frames_of, offset_of, places_of
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 
 Part = Sequence[int]
@@ -68,14 +70,14 @@ class Windowed:
         deque(map(list.append, map(found.__getitem__, self.partition), count()), 0)
         parts = list(found.values())
         for values, key in self._passes():
-            for part in parts:
-                part.sort(key=values.__getitem__, reverse=key.descending)
+            for part in yielding(parts):
+                part[:] = sorted_in_runs(part, key=values.__getitem__, reverse=key.descending)
         return parts
 
     def _one_part(self) -> Part:
         part: Sequence[int] = range(self.size)
         for values, key in self._passes():
-            part = sorted(part, key=values.__getitem__, reverse=key.descending)
+            part = sorted_in_runs(part, key=values.__getitem__, reverse=key.descending)
         return part
 
     def _passes(self) -> Iterator[tuple[Sequence[Any], SortColumn]]:
@@ -88,7 +90,7 @@ class Windowed:
     @cached_property
     def groups(self) -> list[Sequence[int]]:
         """For each partition, the start of each peer group, followed by the partition's length."""
-        return [self._groups_of(part) for part in self.parts]
+        return [self._groups_of(part) for part in yielding(self.parts)]
 
     def _groups_of(self, part: Part) -> Sequence[int]:
         size = len(part)
@@ -110,15 +112,15 @@ class Windowed:
         if self.size and type(self.parts[0]) is range:
             return list(*results)
         out = [None] * self.size
-        for i, result in zip(chain.from_iterable(self.parts), chain.from_iterable(results), strict=True):
+        for i, result in zip(yielding(chain.from_iterable(self.parts)), chain.from_iterable(results), strict=True):
             out[i] = result
         return out
 
     def _each(self, function: Callable[[Part], Iterable[Any]]) -> list[Any]:
-        return self._spread(map(function, self.parts))
+        return self._spread(map(function, yielding(self.parts)))
 
     def _by_groups(self, function: Callable[[Sequence[int]], Iterable[Any]]) -> list[Any]:
-        return self._spread(map(function, self.groups))
+        return self._spread(map(function, yielding(self.groups)))
 
     # ranks
 
@@ -188,7 +190,7 @@ class Windowed:
         """``lag(value, offset, default)``."""
 
         def of(part: Part) -> Iterator[Any]:
-            for place, i in enumerate(part):
+            for place, i in enumerate(yielding(part)):
                 offset = offsets[i]
                 other = -1 if offset is None else place + sign * offset
                 if 0 <= other < len(part):
@@ -235,7 +237,7 @@ class Windowed:
         ties = frame.exclude == "ties"
 
         def of(part: Part, groups: Sequence[int]) -> Iterator[Any]:
-            for place, found in enumerate(self._frames(frame, part, groups)):
+            for place, found in enumerate(yielding(self._frames(frame, part, groups))):
                 n = 1 if counts is None else counts[part[place]]
                 if n is not None and n < 1:
                     raise DataError("argument of nth_value must be greater than zero", sqlstate="22016")
@@ -279,12 +281,12 @@ class Windowed:
             return self._each(lambda part: repeat(aggregation.of(_gathered(values, part)), len(part)))
         found: dict[Any, list[Any]] = defaultdict(list)
         deque(map(list.append, map(found.__getitem__, self.partition), values), 0)
-        results = {key: aggregation.of(mine) for key, mine in found.items()}
+        results = {key: aggregation.of(mine) for key, mine in yielding(found.items())}
         return list(map(results.__getitem__, self.partition))
 
     def _running(self, values: Sequence[Any], aggregation: Aggregation, *, peers: bool) -> list[Any] | None:
         results = []
-        for part in self.parts:
+        for part in yielding(self.parts):
             found = running(_gathered(values, part), aggregation)
             if found is None:
                 return None
@@ -297,7 +299,7 @@ class Windowed:
         self, values: Sequence[Any], frame: WindowFrame, aggregation: Aggregation
     ) -> Iterator[Sequence[Any]]:
         slides = frame.mode == "rows" and None not in (frame.start, frame.end) and frame.exclude == "no others"
-        for number, part in enumerate(self.parts):
+        for number, part in enumerate(yielding(self.parts)):
             mine = _gathered(values, part)
             found = sliding(mine, frame.start, frame.end, aggregation) if slides else None
             if found is None:
@@ -318,7 +320,7 @@ def _repeated(groups: Sequence[int], values: Iterable[Any]) -> Iterable[Any]:
     """The value of each group for all its rows."""
     if len(groups) > groups[-1]:  # no two rows are equal
         return islice(values, groups[-1])
-    sizes = (end - start for start, end in pairwise(groups))
+    sizes = (end - start for start, end in pairwise(yielding(groups)))
     return chain.from_iterable(map(repeat, values, sizes))
 
 
@@ -339,7 +341,7 @@ def _comparable(key: SortColumn) -> Sequence[Any]:
     if not values or _is_plain(values, key.nullable):
         return values
     null = (-1, 0) if key.nulls_first is not key.descending else (2, 0)
-    return [null if v is None else (1, 0) if v != v else (0, v) for v in values]  # noqa: PLR0124  NaN alone
+    return [null if v is None else (1, 0) if v != v else (0, v) for v in yielding(values)]  # noqa: PLR0124  NaN alone
 
 
 def _is_plain(values: Sequence[Any], nullable: bool) -> bool:

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from exdbsql.common.binary_values import INT16, INT32, NULL, binary_codec
 from exdbsql.common.result import Row
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -18,7 +19,7 @@ def binary_records(kinds: Sequence[SqlType], rows: Iterable[Row], encoding: str)
     """The rows and the trailer. The header is part of the first record, where clients expect it."""
     encoders = [binary_codec(kind, encoding).encode for kind in kinds]
     header, count = _HEADER.pack(_SIGNATURE, 0, 0, 0), INT16.pack(len(kinds))
-    for row in rows:
+    for row in yielding(rows):
         pairs = zip(encoders, row, strict=True)
         fields = [NULL if value is None else INT32.pack(len(data := encode(value))) + data for encode, value in pairs]
         yield header + count + b"".join(fields)
@@ -42,6 +43,8 @@ class BinaryReader:
         self._buffer += data
         if self._has_header or self._read_header():
             while not self._has_ended and (row := self._read_row()) is not None:
+                if preempted:
+                    give_way()
                 yield row
         if self._has_ended and self._buffer:
             raise _invalid("received copy data after EOF marker")

@@ -29,6 +29,7 @@ from exdbsql.engine.txn.triggers.parts import Part
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean, quote_names
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import (
     DataError,
     Error,
@@ -197,7 +198,7 @@ class CopyIn:
     def _insert_each(self, planned: PlannedStatement, transaction: Transaction, rows: Sequence[Any], part: Part) -> int:
         """Insert the rows of a table or view with triggers."""
         count = 0
-        for row, line in zip(rows, self._reader.lines, strict=True):
+        for row, line in zip(yielding(rows), self._reader.lines, strict=True):
             try:
                 count += planned.run(transaction, part.parameters(planned.bind(row)))
             except Error as error:

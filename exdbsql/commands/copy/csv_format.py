@@ -11,6 +11,7 @@ from exdbsql.commands.copy.columns import Fields
 from exdbsql.commands.copy.options import EVERY, CopyOptions
 from exdbsql.commands.copy.records import END_OF_DATA
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 
 
@@ -28,6 +29,8 @@ def split_csv(record: str, options: CopyOptions) -> list[tuple[str, bool]]:
     inside = quoted = False
     at = 0
     while at < len(record):
+        if preempted:
+            give_way()
         character = record[at]
         if inside:
             if character == escape and record[at + 1 : at + 2] in (quote, escape) and at + 1 < len(record):

@@ -20,6 +20,7 @@ from exdbsql.commands.copy.records import END_OF_DATA, Records, check_ends
 from exdbsql.commands.copy.text_format import invalid_bytes, split_text, unescaped
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.gc_untracking import untrack
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
 from exdbsql.schema.types.sql_types import SqlType
@@ -110,7 +111,7 @@ class RowReader:
         Raises:
             DataError, ProgrammingError: a value that does not fit, or a row of another length.
         """
-        for row in rows:
+        for row in yielding(rows):
             self._line += 1
             values = []
             try:
@@ -184,7 +185,7 @@ class RowReader:
     # --- record by record ----------------------------------------------------------------------------------------------
 
     def _step_by_step(self, block: str) -> None:
-        for record in self._records.split(block):
+        for record in yielding(self._records.split(block)):
             line = self._line + 1 + (record.count(self._records.newline) if self._records.newline else 0)
             if record == END_OF_DATA:
                 self._has_ended = True

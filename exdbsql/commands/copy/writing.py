@@ -14,6 +14,7 @@ from exdbsql.commands.copy.csv_format import csv_writer
 from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.text_format import text_writer
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.value_size import rows_fit
@@ -28,6 +29,8 @@ Batches = Iterable[Sequence[tuple[Any, ...]]]
 def _in_parts(batches: Batches) -> Batches:
     for rows in batches:
         for start in range(0, len(rows), ROWS_AT_ONCE):
+            if preempted:
+                give_way()
             part = rows[start : start + ROWS_AT_ONCE]
             if rows_fit(part, _BYTES_AT_ONCE):
                 yield part

@@ -7,6 +7,7 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.extensions.hstore.value import Hstore, required_key
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.schema.values.array import Array
@@ -82,5 +83,5 @@ def to_json(value: Hstore, *, is_loose: bool = False) -> str:
             return _TRUTH.get(text, text)
         return json.dumps(text, ensure_ascii=False)
 
-    members = (f"{json.dumps(key, ensure_ascii=False)}: {written(text)}" for key, text in value.pairs.items())
+    members = (f"{json.dumps(key, ensure_ascii=False)}: {written(text)}" for key, text in yielding(value.pairs.items()))
     return f"{{{', '.join(members)}}}"

@@ -10,6 +10,7 @@ from exdbsql.engine.query.functions.signatures import Function, Poly
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.extensions.hstore import conversions
 from exdbsql.extensions.hstore.value import Hstore
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, JSON, JSONB, RECORD, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.jsonb import Jsonb
@@ -38,11 +39,11 @@ _SYMBOLS: Final = {
 
 
 def _keys(array: Array) -> set[str]:
-    return {key for key in array.flat() if key is not None}
+    return {key for key in yielding(array.flat()) if key is not None}
 
 
 def _without(value: Hstore, keys: Container[str]) -> Hstore:
-    return Hstore({key: text for key, text in value.pairs.items() if key not in keys})
+    return Hstore({key: text for key, text in yielding(value.pairs.items()) if key not in keys})
 
 
 def _difference(left: Hstore, right: Hstore) -> Hstore:

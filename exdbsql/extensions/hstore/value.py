@@ -8,6 +8,7 @@ from struct import Struct
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.json_text import ordered
@@ -50,6 +51,8 @@ class Hstore(TypedValue):
         pairs: list[Pair] = []
         at = 0
         while found := _PAIR.match(text, at):
+            if preempted:
+                give_way()
             value = _unquoted(found[2])
             is_null = len(value) == 4 and value.upper() == "NULL" and found[2][0] != '"'
             pairs.append((_unquoted(found[1]), None if is_null else value))
@@ -64,7 +67,7 @@ class Hstore(TypedValue):
         """Read the binary format. Raises ValueError, struct.error or DataError."""
         (count,), at = _LENGTH.unpack_from(data), 4
         texts: list[str | None] = []
-        for _ in range(2 * count):
+        for _ in yielding(range(2 * count)):
             (size,), at = _LENGTH.unpack_from(data, at), at + 4
             texts.append(None if size < 0 else data[at : at + size].decode(*_codec(encoding)))
             at += max(size, 0)
@@ -75,14 +78,14 @@ class Hstore(TypedValue):
     def to_bytes(self, encoding: str | None = None) -> bytes:
         """The binary format."""
         parts = [_LENGTH.pack(len(self.pairs))]
-        for text in self.flat():
+        for text in yielding(self.flat()):
             data = (text or "").encode(*_codec(encoding))
             parts += _LENGTH.pack(-1 if text is None else len(data)), data
         return b"".join(parts)
 
     def flat(self) -> list[str | None]:
         """The keys and values in turn."""
-        return [text for pair in self.pairs.items() for text in pair]
+        return [text for pair in yielding(self.pairs.items()) for text in pair]
 
     @property
     def type_name(self) -> str:
@@ -102,12 +105,12 @@ class Hstore(TypedValue):
     def _order(self) -> tuple[Any, ...]:
         """PostgreSQL compares the bytes of all texts, then their number, and then where each ends."""
         texts = self.flat()
-        parts = [(text or "").encode(*_codec(None)) for text in texts]
+        parts = [(text or "").encode(*_codec(None)) for text in yielding(texts)]
         ends = zip(accumulate(map(len, parts)), texts, strict=True)
         return b"".join(parts), len(parts), [(end, text is None) for end, text in ends]
 
     def __str__(self) -> str:
-        return ", ".join(f"{_quoted(key)}=>{_quoted(value)}" for key, value in self.pairs.items())
+        return ", ".join(f"{_quoted(key)}=>{_quoted(value)}" for key, value in yielding(self.pairs.items()))
 
     def __repr__(self) -> str:
         return f"Hstore({self.pairs!r})"

@@ -10,7 +10,7 @@ from typing import Final
 
 from exdbsql.extensions.pg_trgm.trigrams import by_word, trigrams
 from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 
 _REAL: Final = Struct("f")
 
@@ -62,7 +62,7 @@ def word_similarity(pattern: str, text: str) -> float:
     wanted = _recent(pattern)
     window: dict[str, bool] = {}  # whether each trigram is wanted, in the order of their last occurrences
     best, shared = 0.0, 0
-    for trigram in chain.from_iterable(_relevant_words(wanted, text)):
+    for trigram in yielding(chain.from_iterable(_relevant_words(wanted, text))):
         is_new = window.pop(trigram, None) is None
         if trigram not in wanted:
             if shared:

@@ -2,10 +2,14 @@
 
 import re
 import zlib
+from collections.abc import Iterable
 from functools import lru_cache
+from itertools import chain
 from typing import Final
 
 from exdbsql.engine.query.runtime.letter_case import lower_case
+from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.base.size_limits import SMALL
 from exdbsql.schema.base.word_characters import word_pattern
 
 _ASCII_WORDS: Final = bytes(ord(chr(c).lower()) if c < 128 and chr(c).isalnum() else 32 for c in range(256))
@@ -15,11 +19,18 @@ windows: Final = re.compile("(?=(...))").findall
 """All substrings of three characters."""
 
 
-def words(text: str) -> list[str]:
+def words(text: str) -> Iterable[str]:
     """The words, in the lower case that ILIKE compares."""
+    if len(text) > SMALL:
+        return yielding(found[0] for found in word_pattern().finditer(lower_case(text)))
     if text.isascii():
         return text.encode().translate(_ASCII_WORDS).decode().split()
     return word_pattern().findall(lower_case(text))
+
+
+def _of_long_word(word: str) -> list[str]:
+    padded = f"  {word} "
+    return [padded[at : at + 3] for at in yielding(range(len(word) + 1))]
 
 
 @lru_cache(2**14)
@@ -29,18 +40,21 @@ def _of_short_word(word: str) -> list[str]:
 
 def by_word(text: str) -> list[list[str]]:
     """The trigrams of each word, in order. The caller must not change them."""
-    return [_of_short_word(word) if len(word) <= _CACHED_LENGTH else windows(f"  {word} ") for word in words(text)]
+    return [_of_short_word(word) if len(word) <= _CACHED_LENGTH else _of_long_word(word) for word in words(text)]
 
 
 def trigrams(text: str) -> set[str]:
     """The distinct trigrams."""
-    return set().union(*by_word(text))
+    found = by_word(text)
+    return set().union(*found) if len(text) <= SMALL else set(yielding(chain.from_iterable(found)))
 
 
 def shown(text: str) -> list[str]:
     """The trigrams as ``show_trgm`` gives them. PostgreSQL stores three bytes, and sorts them as signed numbers."""
-    stored = sorted({_stored(one.encode()) for one in trigrams(text)}, key=lambda one: [b ^ 0x80 for b in one])
-    return [one.decode() if one.replace(b" ", b"0").isalnum() else f"0x{one.hex()}" for one in stored]
+    stored = sorted(
+        {_stored(one.encode()) for one in yielding(trigrams(text))}, key=lambda one: [b ^ 0x80 for b in one]
+    )
+    return [one.decode() if one.replace(b" ", b"0").isalnum() else f"0x{one.hex()}" for one in yielding(stored)]
 
 
 def _stored(data: bytes) -> bytes:

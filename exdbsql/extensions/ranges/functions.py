@@ -14,6 +14,7 @@ from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.ranges import OPERATOR_FUNCTIONS, values
 from exdbsql.extensions.ranges.values import RANGES, Extent, Multirange, Range
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, SqlType
 
@@ -57,13 +58,17 @@ def _collect(kind: type[Multirange], *ranges: Range) -> Multirange:
 
 
 def _union_of(kind: type[Multirange], group: Sequence[Extent]) -> Multirange | None:
-    return kind(part for one in group for part in one.parts) if group else None
+    return kind(part for one in yielding(group) for part in one.parts) if group else None
 
 
 def _intersection_of(group: Sequence[Any]) -> Any:
     if not group:
         return None
-    return reduce(values.intersection, group) if isinstance(group[0], Range) else reduce(values.set_intersection, group)
+    return (
+        reduce(values.intersection, yielding(group))
+        if isinstance(group[0], Range)
+        else reduce(values.set_intersection, group)
+    )
 
 
 def _types(kind: type[Range]) -> tuple[SqlType, SqlType]:

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from exdbsql.extensions.ranges.values import RANGES, Extent, Multirange, Range
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
@@ -58,6 +59,8 @@ def _parse_multirange(kind: type[Multirange], text: str) -> Multirange:
     if mark and mark[1]:
         return kind()
     while mark and (found := _RANGE.match(text, mark.end())):
+        if preempted:
+            give_way()
         parts.append(_matched(kind.range, found))
         if (mark := _SEPARATOR.match(text, found.end())) and not mark[1]:
             return kind(parts)
@@ -71,7 +74,7 @@ def _with_length(data: bytes) -> bytes:
 def _fields(data: bytes, at: int, count: int) -> list[bytes]:
     """The fields with a length prefix that make up the rest of the data."""
     fields = []
-    for _ in range(count):
+    for _ in yielding(range(count)):
         start = at + 4
         at = start + _LENGTH.unpack_from(data, at)[0]
         fields.append(data[start:at])
@@ -102,11 +105,13 @@ def _decode_range(kind: type[Range], data: bytes) -> Range:
 
 
 def _encode_multirange(value: Multirange) -> bytes:
-    return _LENGTH.pack(len(value.parts)) + b"".join(_with_length(_encode_range(part)) for part in value.parts)
+    return _LENGTH.pack(len(value.parts)) + b"".join(
+        _with_length(_encode_range(part)) for part in yielding(value.parts)
+    )
 
 
 def _decode_multirange(kind: type[Multirange], data: bytes) -> Multirange:
-    return kind(_decode_range(kind.range, field) for field in _fields(data, 4, _LENGTH.unpack_from(data)[0]))
+    return kind(_decode_range(kind.range, field) for field in yielding(_fields(data, 4, _LENGTH.unpack_from(data)[0])))
 
 
 def _conversions(kind: type[Extent], parse: Any, t: Modifiers) -> Conversions:

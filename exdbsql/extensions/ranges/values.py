@@ -23,6 +23,7 @@ from operator import attrgetter
 from typing import Any, ClassVar, Final, TypeAlias
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import BIGINT, DATE, INTEGER, NUMERIC, TIMESTAMP, TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.infinity import Infinite
@@ -179,7 +180,7 @@ class Multirange(Extent):
     def __init__(self, ranges: Iterable[Range] = ()) -> None:
         """The union of some ranges."""
         parts: list[Range] = []
-        for one in sorted(ranges, key=_START):
+        for one in yielding(sorted(ranges, key=_START)):
             if parts and one.start <= parts[-1].end:
                 parts[-1] = merged(parts[-1], one)
             elif not one.empty:
@@ -207,7 +208,7 @@ class Multirange(Extent):
         return type(self), (self._parts,)
 
     def __str__(self) -> str:
-        return "{" + ",".join(map(str, self._parts)) + "}"
+        return "{" + ",".join(map(str, yielding(self._parts))) + "}"
 
 
 def _define(prefix: str, subtype: SqlType) -> type[Range]:
@@ -268,7 +269,7 @@ def contains_value(outer: Extent, value: Any) -> bool:
 
 def contains(outer: Extent, inner: Extent) -> bool:
     """Whether each part of `inner` lies in a part of `outer`."""
-    found = ((one, _part_after(outer.parts, one.start)) for one in inner.parts)
+    found = ((one, _part_after(outer.parts, one.start)) for one in yielding(inner.parts))
     return all(part is not None and part.start <= one.start and one.end <= part.end for one, part in found)
 
 
@@ -280,6 +281,8 @@ def overlaps(left: Extent, right: Extent) -> bool:
 def _common_parts(left: tuple[Range, ...], right: tuple[Range, ...]) -> Iterator[Range]:
     i = j = 0
     while i < len(left) and j < len(right):
+        if preempted:
+            give_way()
         if not (common := intersection(left[i], right[j])).empty:
             yield common
         i, j = (i + 1, j) if left[i].end < right[j].end else (i, j + 1)
@@ -297,5 +300,5 @@ def set_intersection(left: Multirange, right: Multirange) -> Multirange:
 
 def set_difference(left: Multirange, right: Multirange) -> Multirange:
     """``-`` of multiranges."""
-    cuts = [FIRST, *(cut for part in right.parts for cut in (part.start, part.end)), LAST]
+    cuts = [FIRST, *(cut for part in yielding(right.parts) for cut in (part.start, part.end)), LAST]
     return set_intersection(left, type(left)(map(left.range, cuts[::2], cuts[1::2])))

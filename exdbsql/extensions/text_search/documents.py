@@ -11,6 +11,7 @@ from exdbsql.extensions.text_search.query_syntax import parse_query, parse_web_s
 from exdbsql.extensions.text_search.tsquery import AND, Node, Operand, Operator, TsQuery, followed_by
 from exdbsql.extensions.text_search.tsvector import MAX_LEXEME_BYTES, MAX_PLACES, MAX_POSITION, TsVector
 from exdbsql.schema.base.caches import Evictable, text_cache
+from exdbsql.schema.base.preemption import yielding
 
 _MAX_CACHED: Final = 2**17
 """The number of pieces in the vocabularies of all configurations."""
@@ -25,7 +26,7 @@ def is_too_long(token: str) -> bool:
 
 
 def _parsed(configuration: Configuration, text: str) -> Iterator[str]:
-    for kind, token in tokens(text):
+    for kind, token in yielding(tokens(text)):
         if (dictionary := configuration.dictionaries.get(kind)) and not is_too_long(token):
             lexeme = dictionary.lexize(token) or ""
             yield "" if is_too_long(lexeme) else lexeme
@@ -69,7 +70,7 @@ def lexemes(configuration: Configuration, text: str) -> list[str]:
     """The lexeme at each position of a text, or "" for a stop word."""
     if "<" in text or "/.." in text or text.startswith((".", "~")):  # White space matters to tags and these paths.
         return list(_parsed(configuration, text))
-    return list(chain.from_iterable(map(_vocabulary(configuration).__getitem__, text.split())))
+    return list(chain.from_iterable(map(_vocabulary(configuration).__getitem__, yielding(text.split()))))
 
 
 def _vector(words: list[str]) -> TsVector:
@@ -78,7 +79,7 @@ def _vector(words: list[str]) -> TsVector:
         for word, place in zip(words, _PLACES, strict=False):
             entries[word] = entries[word] + place if word in entries else place
     else:
-        for position, word in enumerate(words, 1):
+        for position, word in enumerate(yielding(words), 1):
             places, place = entries.get(word, ""), chr(min(position, MAX_POSITION))
             if len(places) < MAX_PLACES - 1 and not places.endswith(place):
                 entries[word] = places + place
@@ -94,7 +95,7 @@ def to_tsvector(configuration: Configuration, text: str) -> TsVector:
 def texts_to_tsvector(configuration: Configuration, texts: Iterable[str], *, separate: bool) -> TsVector:
     """The vector of several texts. With `separate`, a position stays free after each, so no phrase spans two."""
     words: list[str] = []
-    for text in texts:
+    for text in yielding(texts):
         found = lexemes(configuration, text)
         words += [*found, ""] if separate and any(found) else found
     return _vector(words)
@@ -106,7 +107,7 @@ def _joined(configuration: Configuration, operator: Operator, operand: Operand) 
     used = [i for i, word in enumerate(words) if word]
     if not used:
         yield None
-    for i in range(used[0], used[-1] + 1) if used else ():
+    for i in yielding(range(used[0], used[-1] + 1) if used else ()):
         yield Operand(words[i], operand.weights, operand.is_prefix) if words[i] else None
         if i > used[0]:
             yield operator
@@ -122,7 +123,7 @@ def to_tsquery(configuration: Configuration, text: str) -> TsQuery:
 def plainto_tsquery(configuration: Configuration, text: str) -> TsQuery:
     """The query for all words of a text."""
     nodes: list[Node] = []
-    for word in filter(None, lexemes(configuration, text)):
+    for word in yielding(filter(None, yielding(lexemes(configuration, text)))):
         nodes += (Operand(word), AND) if nodes else (Operand(word),)
     return TsQuery(nodes)
 

@@ -13,6 +13,7 @@ from exdbsql.extensions.text_search.tsvector import (
     checked_lexeme,
 )
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
 
@@ -36,14 +37,14 @@ def setweight(vector: TsVector, label: str, lexemes: Array | None = None) -> TsV
     if lexemes is None:
         return TsVector(vector.words, _weighted(vector.places, weight))
     listed = set(lexemes.flat())
-    return TsVector.of({word: _weighted(p, weight) if word in listed else p for word, p in vector.entries()})
+    return TsVector.of({word: _weighted(p, weight) if word in listed else p for word, p in yielding(vector.entries())})
 
 
 def concatenate(left: TsVector, right: TsVector) -> TsVector:
     """The operator ``||``. The positions of the right vector follow the last one of the left."""
     offset = max([place & MAX_POSITION for place in map(ord, left.places)], default=0)
     entries = dict(left.entries())
-    for word, added in right.entries():
+    for word, added in yielding(right.entries()):
         places = entries.get(word, "")
         for place in map(ord, added):
             if len(places) == MAX_PLACES or (places and ord(places[-1]) & MAX_POSITION == MAX_POSITION):
@@ -61,14 +62,15 @@ def strip(vector: TsVector) -> TsVector:
 def delete(vector: TsVector, lexemes: Array | str) -> TsVector:
     """Remove lexemes."""
     listed = {lexemes} if isinstance(lexemes, str) else set(lexemes.flat())
-    return TsVector.of({word: places for word, places in vector.entries() if word not in listed})
+    return TsVector.of({word: places for word, places in yielding(vector.entries()) if word not in listed})
 
 
 def with_weights(vector: TsVector, labels: Iterable[str | None]) -> TsVector:
     """Keep only the positions with the given weights."""
     weights = set(map(_weight, labels))
     kept = (
-        (word, "".join(p for p in places if ord(p) >> WEIGHT_SHIFT in weights)) for word, places in vector.entries()
+        (word, "".join(p for p in places if ord(p) >> WEIGHT_SHIFT in weights))
+        for word, places in yielding(vector.entries())
     )
     return TsVector.of({word: places for word, places in kept if places})
 
@@ -79,7 +81,7 @@ def unnest(vector: TsVector) -> list[tuple[Any, ...]]:
         (word, Array(ord(p) & MAX_POSITION for p in places), Array(WEIGHTS[ord(p) >> WEIGHT_SHIFT] for p in places))
         if places
         else (word, None, None)
-        for word, places in vector.entries()
+        for word, places in yielding(vector.entries())
     ]
 
 
@@ -112,7 +114,7 @@ def querytree(query: TsQuery) -> str:
     """The part of a query that an index can search for, or ``T``."""
     kept: list[Node] = []
     sizes: list[int] = []
-    for node in query.nodes:
+    for node in yielding(query.nodes):
         operands = [sizes.pop() for _ in range(node.arity)]
         if node == NOT or (node == OR and not all(operands)):
             del kept[len(kept) - sum(operands) :]

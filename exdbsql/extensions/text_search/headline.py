@@ -18,6 +18,7 @@ from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import MAX_POSITION
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.types.sql_types import INTEGER
 from exdbsql.schema.values.conversion import shortened
@@ -56,6 +57,8 @@ def _invalid(message: str) -> DataError:
 def _pairs(text: str) -> Iterator[tuple[str, str]]:
     at = 0
     while at < len(text):
+        if preempted:
+            give_way()
         if (found := _OPTION.match(text, at)) is None:
             message = f'invalid parameter list format: "{shortened(text)}"'
             raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
@@ -101,7 +104,7 @@ class _Document:
         self.copies: set[int] = set()
         operands, position = list(reversed(query.operands().items())), 0
         matching: dict[tuple[Token, str], list[int]] = {}
-        for token in tokens(text):
+        for token in yielding(tokens(text)):
             if is_too_long(token[1]):
                 continue
             if dictionary := configuration.dictionaries.get(token[0]):
@@ -115,7 +118,7 @@ class _Document:
                         self.copies.add(len(self.tokens))
                     self.hits[len(self.tokens)] = index, position
             self.tokens.append(token)
-        self.is_word = [kind not in _NOT_WORDS for kind, _ in self.tokens]
+        self.is_word = [kind not in _NOT_WORDS for kind, _ in yielding(self.tokens)]
         self._interesting_before = [0, *accumulate(map(self.is_interesting, range(len(self.tokens))))]
 
     def is_interesting(self, i: int) -> bool:
@@ -134,7 +137,7 @@ class _Document:
         limit = max(self.options.max_words * 10, 100) * max(self.options.max_fragments, 1)
         hits = list(self.hits)
         seen: dict[int, list[int]] = {}
-        for n, first in enumerate(hits):
+        for n, first in enumerate(yielding(hits)):
             seen.clear()
             for last in hits[n : n + limit]:
                 if last - first >= limit:
@@ -158,7 +161,7 @@ class _Document:
 
     def show(self, shown: set[int]) -> str:
         options, parts, is_open = self.options, list[str](), False
-        for i, (kind, text) in enumerate(self.tokens):
+        for i, (kind, text) in enumerate(yielding(self.tokens)):
             if i in self.copies:
                 continue
             if i in shown:
@@ -202,8 +205,10 @@ def _best_excerpt(document: _Document) -> range:
 
 def _fragments(document: _Document) -> Iterator[tuple[int, int, int, int]]:
     """Cut the covers into pieces. Yields the number of matches and of words, and the ends of each."""
-    for begin, last in document.covers():
+    for begin, last in yielding(document.covers()):
         while begin <= last:
+            if preempted:
+                give_way()
             while begin < last and not document.is_interesting(begin):
                 begin += 1
             after, count = document.advance(begin, last + 1, document.options.max_words)
@@ -234,7 +239,7 @@ def _widened(document: _Document, first: int, last: int, count: int, shown: set[
 def _best_fragments(document: _Document) -> set[int]:
     chosen: list[range] = []
     shown: set[int] = set()
-    for _, count, first, last in sorted(_fragments(document), key=lambda one: (-one[0], one[1])):
+    for _, count, first, last in yielding(sorted(_fragments(document), key=lambda one: (-one[0], one[1]))):
         if len(chosen) < document.options.max_fragments and not any(first < r.stop and last >= r.start for r in chosen):
             chosen.append(_widened(document, first, last, count, shown))
             shown.update(i for i in chosen[-1] if i not in document.copies)

@@ -5,6 +5,7 @@ from typing import Final
 from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Prefix, Search, Term, all_of, any_of, exactly
 from exdbsql.extensions.text_search.tsquery import AND, NOT, OR, Operand, TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
+from exdbsql.schema.base.preemption import yielding
 
 _MAX_DEPTH: Final = 32
 _ALL: Final = all_of(())
@@ -20,7 +21,7 @@ def _closed(is_any: bool, parts: list[Search], depth: int) -> Search:
 def _search(query: TsQuery) -> Search:
     """The rows that may match. The index knows no positions and weights, and cannot search for absence."""
     stack: list[tuple[bool, list[Search], int]] = []  # chains of OR or of AND, and their depth
-    for node in query.nodes:
+    for node in yielding(query.nodes):
         if isinstance(node, Operand):
             stack.append((False, [Prefix(node.lexeme) if node.is_prefix else Term(node.lexeme)], 0))
         elif node == NOT:

@@ -5,6 +5,7 @@ from typing import Any, Final
 from exdbsql.extensions.text_search.configurations import Configuration, Dictionary
 from exdbsql.extensions.text_search.parser import Token, tokens
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import shortened
@@ -27,7 +28,7 @@ def token_types(parser: str | int) -> list[tuple[int, str, str]]:
 def parse(parser: str | int, text: str) -> list[tuple[int, str]]:
     """``ts_parse``."""
     _check_parser(parser)
-    return [(kind.value, token) for kind, token in tokens(text)]
+    return [(kind.value, token) for kind, token in yielding(tokens(text))]
 
 
 def lexize(dictionary: Dictionary, word: str) -> Array | None:
@@ -39,7 +40,7 @@ def lexize(dictionary: Dictionary, word: str) -> Array | None:
 def debug(configuration: Configuration, text: str) -> list[tuple[Any, ...]]:
     """``ts_debug``."""
     rows = []
-    for kind, token in tokens(text):
+    for kind, token in yielding(tokens(text)):
         used = configuration.dictionaries.get(kind)
         outcome = (Array([used]), used, lexize(used, token)) if used else (Array(), None, None)
         rows.append((kind.name.lower(), kind.description, token, *outcome))

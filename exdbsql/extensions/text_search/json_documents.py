@@ -11,6 +11,7 @@ from exdbsql.extensions.text_search.headline import headline
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.json_text import check_text, write
 from exdbsql.schema.values.jsonb import Jsonb
@@ -42,7 +43,9 @@ def _kinds(selection: Jsonb) -> frozenset[str]:
 def json_to_tsvector(configuration: Configuration, document: Jsonb | str, selection: Jsonb | None = None) -> TsVector:
     """The vector of the strings in a document, or of the selected kinds of items."""
     kinds = {"string"} if selection is None else _kinds(selection)
-    return texts_to_tsvector(configuration, (text for kind, text in _tokens(document) if kind in kinds), separate=True)
+    return texts_to_tsvector(
+        configuration, (text for kind, text in yielding(_tokens(document)) if kind in kinds), separate=True
+    )
 
 
 def json_headline(
@@ -55,6 +58,6 @@ def json_headline(
         else write(text)
         if kind == "key"
         else text
-        for kind, text in _tokens(document)
+        for kind, text in yielding(_tokens(document))
     )
     return changed if isinstance(document, str) else Jsonb.parse(changed)

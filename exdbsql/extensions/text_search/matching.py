@@ -10,6 +10,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from exdbsql.extensions.text_search.tsquery import AND, NOT, OR, PHRASE, Node, Operand, TsQuery, subtree_starts
 from exdbsql.extensions.text_search.tsvector import MAX_POSITION, WEIGHT_SHIFT, TsVector
+from exdbsql.schema.base.preemption import yielding
 
 Positions: TypeAlias = Callable[[int], Collection[int] | None]
 """Gives the positions of the operand with an index, or None if it occurs without positions."""
@@ -90,7 +91,7 @@ class Program:
 
     def _has_phrase(self, first: int, last: int, positions: Positions) -> bool:
         stack: list[_Match | None] = []
-        for i in range(first, last + 1):
+        for i in yielding(range(first, last + 1)):
             if isinstance(node := self.nodes[i], Operand):
                 stack.append(None if (found := positions(i)) is None else _Match(found))
             elif node != NOT:

@@ -8,6 +8,7 @@ from exdbsql.extensions.text_search.rewriting import normalized, rewrite
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import WEIGHT_SHIFT, WEIGHTS
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 
 if TYPE_CHECKING:
@@ -36,7 +37,7 @@ def statistics(txn: "Transaction", sql: str, labels: str = "") -> list[tuple[str
     weights = {weight for weight, label in enumerate(WEIGHTS) if label in labels.upper()}
     documents, entries = Counter[str](), Counter[str]()
     for (vector,) in _rows(txn, sql, ["tsvector"], "ts_stat query must return one tsvector column"):
-        for word, places in vector.entries():
+        for word, places in yielding(vector.entries()):
             if count := sum(ord(p) >> WEIGHT_SHIFT in weights for p in places) if weights else len(places) or 1:
                 documents[word] += 1
                 entries[word] += count

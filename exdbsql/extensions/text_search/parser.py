@@ -9,6 +9,7 @@ from enum import IntEnum
 from typing import Final, Self
 
 from exdbsql.extensions.text_search.characters import LETTER, MARK, classified
+from exdbsql.schema.base.preemption import give_way, preempted
 
 
 class Token(IntEnum):
@@ -104,6 +105,8 @@ def tokens(text: str) -> Iterator[tuple[Token, str]]:
     """The type and the text of each token."""
     classes, at, in_script, has_at_sign = classified(text), 0, False, "@" in text
     while at < len(text):
+        if preempted:
+            give_way()
         if not in_script and has_at_sign and (email := _EMAIL.match(classes, at)):
             end = email.end()
             yield Token.EMAIL, text[at:end]

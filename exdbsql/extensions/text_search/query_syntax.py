@@ -25,6 +25,7 @@ from exdbsql.extensions.text_search.tsvector import (
     syntax_error,
     unquoted,
 )
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 
 Expansion: TypeAlias = Callable[[Operand], Iterable[Node | None]]
 """Turns a written operand into a subquery in postfix order. None stands for a stop word."""
@@ -58,6 +59,8 @@ def _tokens(text: str) -> Iterator[Node | str]:
     if at == len(text):
         return
     while at < len(text):
+        if preempted:
+            give_way()
         first, end = text[at], at + 1
         if wants_operand and first in "!(":
             depth += first == "("
@@ -83,6 +86,8 @@ def _tokens(text: str) -> Iterator[Node | str]:
 def _web_tokens(text: str) -> Iterator[Node]:
     classes, at = classified(text), 0
     while operand := _WEB_OPERAND.match(classes, at):
+        if preempted:
+            give_way()
         at = operand.end()
         if operand[1]:
             yield NOT
@@ -97,7 +102,7 @@ def _web_tokens(text: str) -> Iterator[Node]:
 def _postfix(tokens: Iterable[Node | str], expand: Expansion) -> Iterator[Node | None]:
     """Dijkstra's shunting yard. A string is a parenthesis."""
     waiting: list[Operator | None] = []
-    for token in tokens:
+    for token in yielding(tokens):
         if isinstance(token, Operand):
             yield from expand(token)
         elif isinstance(token, Operator):
@@ -115,7 +120,7 @@ def without_stop_words(nodes: Iterable[Node | None]) -> TsQuery:
     """Drop the stop words and their operators. A phrase operator widens by the distance of the dropped ones."""
     kept: list[Node] = []
     subtrees: list[tuple[bool, int, int]] = []  # whether it remains, and the dropped distance at its left and right
-    for node in nodes:
+    for node in yielding(nodes):
         if not isinstance(node, Operator):
             subtrees.append((node is not None, 0, 0))
             kept += [node] if node else []

@@ -13,6 +13,7 @@ from exdbsql.extensions.text_search.matching import Program
 from exdbsql.extensions.text_search.tsquery import AND, PHRASE, Operator, TsQuery
 from exdbsql.extensions.text_search.tsvector import MAX_POSITION, WEIGHT_SHIFT, TsVector
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
 
@@ -64,8 +65,8 @@ def rank(weights: Weights, vector: TsVector, query: TsQuery, normalization: int 
         result = _proximity(weights, found)
     else:
         result = 0.0
-        for entries in found:
-            for places in entries:
+        for entries in yielding(found):
+            for places in yielding(entries):
                 result = _real(result + _frequency(weights, places))
         result = _real(result / len(found))
     if normalization & _LOG_LENGTH:
@@ -97,7 +98,7 @@ def _proximity(weights: Weights, found: Iterable[Iterable[str]]) -> float:
         places = None
         for places in entries:
             for others in earlier:
-                for a in map(ord, places or unknown):
+                for a in yielding(map(ord, places or unknown)):
                     for b in map(ord, others or unknown):
                         distance = abs((a & MAX_POSITION) - (b & MAX_POSITION))
                         if distance or not places or not others:
@@ -141,7 +142,7 @@ def cover_density(weights: Weights, vector: TsVector, query: TsQuery, normalizat
 def _occurrences(vector: TsVector, query: TsQuery) -> list[_Occurrence]:
     found: dict[tuple[int, int, int], list[int]] = {}
     for index, operand in query.operands().items():
-        for entry, places in vector.find(operand.pattern).items():
+        for entry, places in yielding(vector.find(operand.pattern).items()):
             for place in map(ord, places):
                 if (operand.weights or 15) >> (weight := place >> WEIGHT_SHIFT) & 1:
                     found.setdefault((place & MAX_POSITION, weight, entry), []).append(index)
@@ -153,7 +154,7 @@ def _covers(program: Program, occurrences: list[_Occurrence]) -> Iterator[list[_
 
     def first_match(order: range) -> int | None:
         seen: dict[int, list[int]] = {}
-        for i in order:
+        for i in yielding(order):
             position, _, indexes = occurrences[i]
             for index in indexes:
                 seen.setdefault(index, []).append(position)

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.extensions.text_search.tsquery import AND, MAX_NODES, OR, Node, Operand, TsQuery, lexeme_order
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 
 MAX_DEPTH: Final = 100
@@ -24,7 +25,7 @@ class _Tree(NamedTuple):
 
 def _tree(query: TsQuery, *, joins_chains: bool) -> _Tree:
     stack: list[tuple[_Tree, int]] = []  # with the depth
-    for node in query.nodes:
+    for node in yielding(query.nodes):
         children: list[_Tree] = []
         depth = 0
         for child, own in reversed([stack.pop() for _ in range(node.arity)]):
@@ -58,7 +59,7 @@ def _replaced(tree: _Tree, target: _Tree, replacement: _Tree | None) -> _Tree | 
     children, added = tree.children, None
     if tree.node == target.node and tree.node in (AND, OR):
         wanted, others = [child.key for child in reversed(target.children)], []
-        for child in children:
+        for child in yielding(children):
             if wanted and child.key == wanted[-1]:
                 wanted.pop()
             else:

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from exdbsql.extensions.text_search.tsvector import MAX_BYTES, WEIGHTS, TsVector, checked_lexeme, quoted, too_large
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.typed_value import TypedValue
 
@@ -85,7 +86,7 @@ def subtree_starts(nodes: Sequence[Node]) -> list[int]:
     The right operand of node i is node i - 1, and its left operand is node ``starts[i - 1] - 1``.
     """
     starts: list[int] = []
-    for i, node in enumerate(nodes):
+    for i, node in enumerate(yielding(nodes)):
         starts.append(i if isinstance(node, Operand) else starts[-1] if node == NOT else starts[starts[-1] - 1])
     return starts
 
@@ -123,6 +124,8 @@ class TsQuery(TypedValue):
         nodes: list[Node] = []
         count, at, missing = struct.unpack_from("!I", data)[0], 4, 1
         while missing and len(nodes) < count:
+            if preempted:
+                give_way()
             kind, code = struct.unpack_from("!BB", data, at)
             if kind == 1 and code < 16:
                 end = data.index(0, at + 3)
@@ -198,6 +201,8 @@ class TsQuery(TypedValue):
         parts: list[str] = []
         pending: list[str | tuple[int, int]] = [(len(nodes) - 1, 0)] if nodes else []
         while pending:
+            if preempted:
+                give_way()
             if isinstance(item := pending.pop(), str):
                 parts.append(item)
                 continue

@@ -13,6 +13,7 @@ from operator import add
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.typed_value import TypedValue
@@ -106,7 +107,7 @@ class TsVector(TypedValue):
     def of(cls, entries: Mapping[str, str]) -> "TsVector":
         """Build a vector from the stored places of each lexeme. Raises DataError 54000 if it is too large."""
         lexemes = sorted(entries)
-        made = cls("\0".join(["", *lexemes, ""]), "\0".join([entries[lexeme] for lexeme in lexemes]))
+        made = cls("\0".join(["", *lexemes, ""]), "\0".join([entries[lexeme] for lexeme in yielding(lexemes)]))
         if len(made.words) + len(made.places) > MAX_BYTES // 4 and (size := made._data_bytes()) > MAX_BYTES:
             raise too_large(f"string is too long for tsvector ({size} bytes, max {MAX_BYTES} bytes)")
         return made
@@ -117,6 +118,8 @@ class TsVector(TypedValue):
         entries: dict[str, list[int]] = {}
         at = skip_blanks(text, 0)
         while at < len(text):
+            if preempted:
+                give_way()
             if (entry := _ENTRY.match(text, at)) is None:
                 raise syntax_error("tsvector", text)
             places = entries.setdefault(checked_lexeme(unquoted(entry[1])), [])
@@ -143,7 +146,7 @@ class TsVector(TypedValue):
             raise ValueError("truncated tsvector") from None
         if at != len(data) or len(entries) != count:
             raise ValueError("malformed tsvector")
-        for lexeme in entries if at > MAX_LEXEME_BYTES // 3 else ():
+        for lexeme in yielding(entries if at > MAX_LEXEME_BYTES // 3 else ()):
             checked_lexeme(lexeme)
         return cls.of(entries)
 
@@ -212,7 +215,7 @@ class TsVector(TypedValue):
         return " ".join(
             [
                 f"{quoted(lexeme)}:{','.join(map(_place_text, places))}" if places else quoted(lexeme)
-                for lexeme, places in self.entries()
+                for lexeme, places in yielding(self.entries())
             ]
         )
 

@@ -21,6 +21,7 @@ from exdbsql.extensions.vector.values import (
     reals,
 )
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.registry import ArrowForm, BinaryForm, LengthModifier, Modifiers, TypeDefinition
 from exdbsql.schema.values.array import Array
@@ -69,7 +70,7 @@ def _parse_dense(kind: type[AnyVector], text: str) -> AnyVector:
     if _PLAIN.fullmatch(body):
         with suppress(ValueError, DataError):  # The loop below names the cause.
             return kind.of(doubles(items))
-    return kind.of([_element(kind, item, text) for item in items])
+    return kind.of([_element(kind, item, text) for item in yielding(items)])
 
 
 def _integer(item: str, text: str) -> int:
@@ -85,7 +86,7 @@ def _parse_sparse(text: str) -> SparseVector:
     found = _SPARSE.fullmatch(text.strip(_SPACE))
     if found is None:
         raise unreadable("sparsevec", text, hint="Write the elements and the dimensions, as in {1:1.5,3:2}/5.")
-    items = [item.partition(":") for item in found[1].split(",")] if found[1].strip(_SPACE) else []
+    items = [item.partition(":") for item in yielding(found[1].split(","))] if found[1].strip(_SPACE) else []
     entries = sorted((_integer(index, text) - 1, _element(SparseVector, number, text)) for index, _, number in items)
     entries = [entry for entry in entries if entry[1]]
     return SparseVector.of_entries(_integer(found[2], text), [at for at, _ in entries], [x for _, x in entries])
