@@ -21,7 +21,7 @@ LAYERS = {
     "Locks": r"cluster/(locks/|host/(lock|sequence)_)|(session|txn)/.*(?<!b)lock",
     "Loop and asyncio": r"cluster/threads/|asyncio/|selectors|threading|concurrent/",
     "Consensus, host and replication": r"cluster/|replication/|engine/(log|durability)/",
-    "pgwire and server": r"pgwire/|server/|protocol/",
+    "pgwire and server": r"pgwire/|server/|scheduling/|protocol/",
     "Session": r"session/|commands/",
     "Transaction and storage": r"engine/(txn|mvcc)/",
     "Generated code": r"^<|engine/query/",

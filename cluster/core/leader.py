@@ -294,10 +294,9 @@ class Leader:
     def flush(self) -> None:
         """Commit what a quorum holds, go on with changes of members, and send everybody what it lacks."""
         c = self.core
-        last = c.log.last_index
-        if last != c.commit:
+        if c.log.last_index != c.commit:
             self._commit()
-            last = c.log.last_index
+        last = c.log.last_index
         c.membership.proceed()
         if c.log.last_index != last:
             self._commit()
@@ -415,7 +414,7 @@ class Leader:
         return p.sent_commit < self._news_for_all or p.sent_commit < self._news.get(to, 0)
 
     def owes_news(self) -> bool:
-        """Whether a follower that is there has not been sent the whole log, or not been told of all that is committed."""
+        """Whether a connected follower has not been sent the whole log or the commit index."""
         c = self.core
         for node_id, p in self.progress.items():
             if (p.sent_commit < c.commit or p.next <= c.log.last_index) and node_id in c.present:

@@ -55,7 +55,8 @@ class Lease:
     def is_current(self, now_ms: int) -> bool:
         """Whether this node has certainly applied all that any node had applied at `now_ms`."""
         index = self.core.read_index()  # first: a lease that starts later covers an index of an earlier role
-        return self.is_valid(now_ms) and index <= self.core.applied
+        self._was_used = True
+        return now_ms < self.until_ms and index <= self.core.applied
 
     def leads(self, now_ms: int) -> bool:
         """Whether this node leads, has applied the entries of earlier terms, and certainly has no successor."""

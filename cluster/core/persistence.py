@@ -1,6 +1,7 @@
 """Tracks the state that a durable node must save, and restores it at startup.
 
-1. Term, vote, entries and snapshots are saved in the same `Ready` that sends the replies depending on them.
+1. Term, vote, entries and snapshots are saved in the same `Ready` that sends the replies depending on them. A
+   leader sends new entries before it saves them, so that its sync overlaps those of its followers.
 2. A recovering node saves nothing, so a crash restarts its recovery (R6). It saves everything when recovery ends.
 3. The commit index and the hash of outcomes are included in each save, and saved alone shortly after the last one. A
    restarted node can then show its rows without other nodes. Safety does not depend on this.
@@ -9,10 +10,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from exdbsql.cluster.core.configuration import Configuration
-from exdbsql.cluster.core.phases import ENDED
+from exdbsql.cluster.core.entries import Append
+from exdbsql.cluster.core.phases import ENDED, LEADER
 from exdbsql.cluster.core.ready import OutcomeMark, Save
 
 if TYPE_CHECKING:
@@ -58,15 +61,26 @@ class Persistence:
         self._committed, self._outcomes = saved.committed, saved.outcomes
         return True
 
-    def take(self, outcomes: OutcomeMark | None = None, *, last: bool = False) -> Save | None:
+    def may_wait(self) -> bool:
+        """Whether only a leader's new entries are unsaved, and the turn's output does not depend on their save.
+
+        An Append promises nothing about the sender's disk. The leader counts itself only for saved entries.
+        """
+        c = self.core
+        if c.role != LEADER or c.unsaved_from is None or c.hard_changed or c.marker or c.events:
+            return False
+        return all(isinstance(message, Append) for _, message in c.out)
+
+    def take(self, outcome_mark: Callable[[], OutcomeMark | None], *, last: bool = False) -> Save | None:
         """Return a durable node's unsaved state. `last` marks the final save before shutdown."""
         c = self.core
         if not c.config.durable or not c.holds_what_it_promised:
             return None
         if not (c.hard_changed or c.unsaved_from is not None or c.unsaved_snapshot is not None):
             waits = c.phase not in ENDED and not last and c.now < self._saved_ms + c.config.retry_ms
-            if waits or (c.commit <= self._committed and outcomes in (None, self._outcomes)):
+            if waits or (c.commit <= self._committed and outcome_mark() in (None, self._outcomes)):
                 return None
+        outcomes = outcome_mark()
         save = self._since(c.log.last_index + 1 if c.unsaved_from is None else c.unsaved_from, outcomes)
         c.hard_changed, c.unsaved_from, c.unsaved_snapshot = False, None, None
         self._committed, self._saved_ms, self._outcomes = c.commit, c.now, outcomes

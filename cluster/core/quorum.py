@@ -9,6 +9,7 @@ Fractional ranks and separate read and write quorums are not supported.
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
+from operator import itemgetter
 
 from exdbsql.cluster.core.configuration import Configuration, Member
 
@@ -69,22 +70,8 @@ def committed_index(rule: QuorumRule, configuration: Configuration, matches: lis
         configuration: the lists in force.
         matches: (node id, highest index that it is known to hold).
     """
-    by_index = [(match, node_id) for node_id, match in matches]
-    by_index.sort()
-    by_index.reverse()
-    if rule.callback is None and configuration.outgoing is None:  # nearly always: the same sum, step by step
-        needed = 0
-        for m in configuration.members:
-            needed += m.rank
-        for match, node_id in by_index:
-            for m in configuration.members:
-                if m.node_id == node_id:
-                    needed -= 2 * m.rank
-            if needed < 0:
-                return match
-        return 0
     holders: set[int] = set()
-    for match, node_id in by_index:
+    for node_id, match in sorted(matches, key=itemgetter(1, 0), reverse=True):
         holders.add(node_id)
         if rule.is_quorum(configuration, holders):
             return match

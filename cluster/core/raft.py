@@ -631,8 +631,8 @@ class Core:
         """
         if self.phase not in IN_CLUSTER:
             return False
-        if self.leader is not None and any(map(self.is_quorum_with, self.present)):
-            return True  # asked for each commit; by ranks, more than a quorum is one too
+        if self.leader is not None and any(map(self.is_quorum_with, self.present or [self.id])):
+            return True  # by ranks, a superset of a quorum is a quorum
         if not self.rule.is_quorum(self.configuration, self.counting()):
             return False
         return not self._is_leaderless() or self.rule.is_half(self.configuration, self.remembering())

@@ -240,7 +240,7 @@ class ClusterNode:
             ClusterStoppedError: the runtime has stopped; not in the log.
             OperationalError: the command is too large, or too many are waiting.
         """
-        self.refuse_in_callback("commit")
+        self._listener.refuse_in_callback("commit")
         if len(command) > COMMAND_LIMIT:
             raise OperationalError(
                 f"a transaction of {len(command)} bytes is larger than the limit of {COMMAND_LIMIT}",
@@ -324,6 +324,11 @@ class ClusterNode:
                 raise leaving_error(self._runtime.proposals.ended_by)
             raise no_quorum_error(self.quorum_report())
 
+    def can_commit(self) -> bool:
+        """Whether the node has a quorum and is not cut off. Silent members still count towards the quorum."""
+        runtime = self._listener.runtime
+        return runtime.status.has_quorum and not (self._listener.is_over or runtime.ready_loop.reads.is_cut_off)
+
     def read_mark(self, timeout: float | None = None) -> None:
         """Wait until this node has applied everything that was committed anywhere when this was called.
 
@@ -357,7 +362,7 @@ class ClusterNode:
     @property
     def feature_level(self) -> int:
         """The feature level that the applied log has activated."""
-        return self._runtime.replica.feature_level
+        return self._listener.runtime.replica.feature_level
 
     def supports_level(self, level: int) -> bool:
         """Whether every member is known to support a feature level. Does not wait."""

@@ -34,13 +34,6 @@ def leaving_error(ended_by: str) -> ClusterStoppedError:
     )
 
 
-def _tell(waiter: Submission | Settle, result: object) -> None:
-    if isinstance(waiter, Submission):
-        waiter.settle(result)
-    else:
-        waiter(result)
-
-
 class Proposals:
     """The proposals of one replica. All calls come from the node's event loop.
 
@@ -53,7 +46,7 @@ class Proposals:
         self.ended_by = ""
         self.submit_locked: Callable[[bytes, CommitLocks], int] = lambda command, locks: 0
         self._replica = replica
-        self._waiting: dict[int, Submission | Settle] = {}
+        self._waiting: dict[int, Settle] = {}
         self._rounds: set[int] = set()
         """The last number of each group of submissions."""
 
@@ -79,7 +72,7 @@ class Proposals:
                 submission.settle(NOT_APPENDED)
                 continue
             submission.number = last = number
-            waiting[number] = submission
+            waiting[number] = submission.settle
         if last:
             self._rounds.add(last)
 
@@ -115,7 +108,7 @@ class Proposals:
             self._rounds.discard(number)
             waiter = self._waiting.pop(number, None)
             if waiter is not None:
-                _tell(waiter, result)
+                waiter(result)
 
     def forget(self, number: int) -> bool:
         """Stop waiting for a proposal without withdrawing it. Return whether a caller was waiting."""
@@ -137,7 +130,7 @@ class Proposals:
         waiting, self._waiting = self._waiting, {}
         self._rounds.clear()
         for number, waiter in waiting.items():
-            _tell(waiter, self._last_word(number, why, definite))
+            waiter(self._last_word(number, why, definite))
 
     def _last_word(self, number: int, why: str, definite: type[NoQuorumError] | type[ClusterStoppedError]) -> Error:
         if self._replica.withdraw(number):

@@ -3,10 +3,10 @@
 It runs in the node's strand (cluster/threads/strand.py), after the event loop has read all ready sockets:
 
 1. `work` submits all queued commands, directly or through the group-commit window, and carries out the requests.
-2. It processes each `Ready` in field order: marker, disk, messages, outcomes, events. One turn shares one sync and one
-   batch of messages.
+2. It processes each `Ready` in field order: marker, disk, messages, outcomes, events. The commands of a turn share
+   one sync and one batch of messages.
 3. Each outcome wakes its thread or fiber.
-4. The lock service sends the messages of the turn.
+4. The lock service sends its messages after each `Ready`, so a grant does not wait for a later save.
 
 A round of messages costs about the same for one command as for a hundred, so commands are batched. The clients of a
 served node share a round if they commit in the same turn. For threads, a node has one round in flight, or two if rounds
@@ -45,16 +45,16 @@ from exdbsql.schema.errors import Error, InternalError
 log = logging.getLogger("exdbsql.cluster")
 
 TICK_S: Final = 0.02
-"""How often the replica hears what time it is, in s."""
+"""The interval between the replica's ticks."""
 
 ROUNDS: Final = 2
-"""Groups of submissions that are on their way, at most, before the next ones wait for an answer: then they leave together."""
+"""The most groups of submissions in flight. Further submissions wait, and then leave together."""
 
 SLOW_S: Final = 0.02
-"""A group that is on its way for longer than this, in s, waits for a network or for a peer: another one may follow it."""
+"""A second group may follow one that has been in flight for this long."""
 
 GATHER_S: Final = 0.001
-"""For how long submissions wait, at most, for the next one of the threads that are being woken to be awake, in s."""
+"""The longest time for which submissions wait for the next thread to wake up."""
 
 SLOW_DISK_S: Final = 0.001
 """If a save takes longer, the next `SLOW_SAVES` leave a loop that serves clients. A quicker one is not worth a thread."""
@@ -62,7 +62,7 @@ SLOW_DISK_S: Final = 0.001
 SLOW_SAVES: Final = 8
 
 NEWS_S: Final = 0.005
-"""For how long followers may be left without the news that something is committed, where none of them waits for it, in s."""
+"""The longest delay of the commit index to followers that do not wait for it."""
 
 
 class ReadyLoopOwner(Protocol):
@@ -147,7 +147,11 @@ class ReadyLoop:
     def _open_commands(self) -> None:
         """Take the commands that may leave now: all, or none while answers are due, or others are about to come."""
         request_queue = self.request_queue
-        if self.strand.fibers is None and not self.window.is_on and (self._expects_answers() or self._gathers()):
+        if (
+            self.strand.fibers is None
+            and not self.window.bounds.length
+            and (self._expects_answers() or self._gathers())
+        ):
             request_queue.expecting = True
             return
         request_queue.expecting = False
@@ -179,7 +183,7 @@ class ReadyLoop:
         """Submit the queued commands, carry out the requests and process the results, until nothing is left."""
         if self.ended:  # the queue is for whoever comes next
             return
-        replica, request_queue = self.replica, self.request_queue
+        replica, leading, request_queue = self.replica, self.replica.core.leading, self.request_queue
         requests = request_queue.take_requests()
         self._at_work = True
         try:
@@ -187,16 +191,15 @@ class ReadyLoop:
             if request_queue.commands:
                 self._open_commands()
             for request in requests:
-                if replica.has_ready:
-                    self.run()
+                self.run()
                 carry_out(request)
             while not self.ended:
                 if replica.has_ready:
-                    self.run()
+                    self._take_ready()
                 self.flush_locks()
-                if request_queue.expecting:
+                if request_queue.expecting and not replica.has_ready:
                     self._open_commands()
-                if not (replica.has_ready or (replica.owes_news() and self._tell_in_time())):
+                if not (replica.has_ready or (leading.progress and leading.owes_news() and self._tell_in_time())):
                     break
         finally:
             self._at_work = False
@@ -218,13 +221,16 @@ class ReadyLoop:
     def run(self) -> None:
         """Process the replica's output now."""
         while not self.ended and self.replica.has_ready:
-            try:
-                self._carry_out(self.replica.ready())
-            except Exception as error:  # noqa: BLE001  it ends the node, and is told
-                self.fail(error)
+            self._take_ready()
+
+    def _take_ready(self) -> None:
+        try:
+            self._carry_out(self.replica.ready())
+        except Exception as error:  # noqa: BLE001  it stops the node, which reports it
+            self.fail(error)
 
     def fail(self, problem: Exception) -> None:
-        """The replica or its disk cannot go on: the node ends, without a word of the turn under way."""
+        """Stop the node after a failure of its replica or disk. The output of the current turn is dropped."""
         if not isinstance(problem, Error):
             log.error("the replica of node %d failed", self._node_id, exc_info=problem)
             problem = InternalError(f"the replica of node {self._node_id} failed: {problem!r}")
@@ -263,6 +269,8 @@ class ReadyLoop:
 
     def _save(self, disk: DiskWriter, save: core_ready.Save) -> None:
         """Save in a thread, unless the disk has been quick and the save is small."""
+        assert self.transport is not None
+        self.transport.turn.flush()  # the messages of earlier turns must not wait for the disk
         size = sum(len(entry.data) for entry in save.entries)
         if self._slow_saves or save.snapshot is not None or size > BRIEF_BYTES or not self._owner.is_at_hand():
             self.strand.offload(partial(self._time_save, disk, save))
@@ -288,7 +296,7 @@ class ReadyLoop:
             wakeups.notify()
 
     def _send(self, outgoing: list[tuple[int, Message]]) -> None:
-        """All messages of a turn; what several nodes are told alike is packed once."""
+        """Send the messages of a turn. Equal messages to several nodes are encoded once."""
         assert self.transport is not None
         transport = self.transport
         packed: Message | None = None
@@ -310,13 +318,13 @@ class ReadyLoop:
         if now < self._news_at:
             self._set_alarm(self._news_at)
             return False
-        self._news_at = now + TICK_S  # for those who are not to be told now: they lack more than news
+        self._news_at = now + TICK_S  # a follower that lags still lacks the index after this turn
         replica.tell()
         return True
 
     def tell_now(self) -> None:
         """Send the commit index to all followers now, because a caller waits for all nodes."""
-        if self.replica.owes_news():
+        if self.replica.core.leading.owes_news():
             self.replica.tell()
             self.schedule_run()
 

@@ -16,7 +16,7 @@ class Window:
     """Gathers submissions and passes them on in groups.
 
     Attributes:
-        is_on: whether its bounds let it gather anything.
+        bounds: the window's parameters. Any thread may replace them.
     """
 
     def __init__(
@@ -26,27 +26,17 @@ class Window:
         call_later: Callable[[float, Callable[[], None]], asyncio.TimerHandle],
     ) -> None:
         """`send` gets what was gathered; `call_later` starts a timer."""
-        self._bounds = bounds
-        self.is_on = bounds.length > 0
+        self.bounds = bounds
         self._send = send
         self._call_later = call_later
         self._gathered: list[Submission] = []
         self._bytes = 0
         self._timer: asyncio.TimerHandle | None = None
 
-    @property
-    def bounds(self) -> ClusterWindow:
-        """The window's parameters; may be replaced at any time, from any thread."""
-        return self._bounds
-
-    @bounds.setter
-    def bounds(self, bounds: ClusterWindow) -> None:
-        self._bounds, self.is_on = bounds, bounds.length > 0
-
     def add(self, submissions: list[Submission]) -> None:
         """Add submissions, and send the group if it reaches a bound."""
         bounds = self.bounds
-        if not self.is_on and not self._gathered:
+        if not bounds.length and not self._gathered:
             self._send(submissions)
             return
         self._gathered += submissions

@@ -115,28 +115,27 @@ class Replica:
     def ready(self) -> Ready:
         """Take the pending work (:class:`Ready`).
 
-        Committed entries are applied in a separate turn if messages must be sent first.
+        Other nodes should not wait for this one. Sending, applying and a leader's save therefore take separate turns,
+        in that order. The host must take all turns before it delivers the next message.
 
         Raises:
-            InternalError: something that must hold does not, where the configuration says `debug`.
+            InternalError: an invariant is violated. They are checked only with `debug`.
         """
-        core = self.core
+        core, applier, applied = self.core, self.applier, self.core.applied
         self.has_ready = False
         if self._outbox.unsettled or not self._own.may_propose:
             self._route_proposals()
         core.flush()
-        if core.out and core.applied < core.commit and not self._put_off and not self._is_last_turn():
-            self._put_off = self.has_ready = (
-                True  # others go on meanwhile: what they are told does not wait for this node
-            )
+        if core.out and applied < core.commit and not self._put_off and not self._is_last_turn():
+            self._put_off = self.has_ready = True
         else:
             self._put_off = False
-            if core.applied < core.commit or self.applier.fenced:
+            if applied < core.commit or applier.fenced:
                 self._apply_committed()
-            if (self.applier.stop_index is not None or self.applier.agreements.asked_to_stop) and self._end_together():
+            if (applier.stop_index is not None or applier.agreements.asked_to_stop) and self._end_together():
                 core.flush()
                 self._apply_committed()
-            if not (core.is_log_within_bounds or self._is_last_turn()):  # then more is applied than was ever saved
+            if not (core.is_log_within_bounds or self._is_last_turn()):  # the last turn applies unsaved entries
                 core.compact()
         if core.reads.is_busy:
             core.reads.advance()
@@ -144,34 +143,36 @@ class Replica:
             core.rollback.advance()
         if self.config.debug:
             check_invariants(core)
-        if self.applier.passed:
-            core.events += self.applier.passed
-            self.applier.passed = []
-        save = core.persistence.take(self.applier.outcome_mark()) if self.config.durable else None
-        ready = Ready(core.marker, save, core.remove_marker, core.out, self.applier.outcomes, core.events)
+        if applier.passed:
+            core.events += applier.passed
+            applier.passed = []
+        save = None
+        if self.config.durable:
+            if (core.out or core.applied > applied) and core.persistence.may_wait():
+                self.has_ready = True
+            else:
+                save = core.persistence.take(applier.outcome_mark)
+        ready = Ready(core.marker, save, core.remove_marker, core.out, applier.outcomes, core.events)
         if core.remove_marker:
-            core.holds_what_it_promised = False  # the disk is erased, and stays so
+            core.holds_what_it_promised = False  # the disk stays erased
         core.marker, core.remove_marker, core.out, core.events = None, False, [], []
-        self.applier.outcomes = []
+        applier.outcomes = []
         return ready
 
-    def owes_news(self) -> bool:
-        """Whether this node leads, and some follower has not been told of all that is committed: see `tell`."""
-        return self.core.role == LEADER and self.core.leading.owes_news()
-
     def tell(self) -> None:
-        """Tell all followers what is committed, in this turn: for a host that is `lazy` otherwise."""
+        """Send all followers the entries and the commit index that a `lazy` leader has held back."""
         self.has_ready = True
         self.core.leading.telling = True
 
     def saved(self, save: Save) -> None:
         """A durable host has synced this save."""
-        self.has_ready = True
-        self.core.persistence.saved(save)
+        core = self.core
+        core.persistence.saved(save)
+        self.has_ready |= core.role == LEADER or core.applied < core.commit
 
     def last_save(self) -> Save | None:
         """The unsaved state of a durable node at shutdown."""
-        return self.core.persistence.take(self.applier.outcome_mark(), last=True)
+        return self.core.persistence.take(self.applier.outcome_mark, last=True)
 
     def checkpoint(self) -> Checkpoint | None:
         """A checkpoint of the current state, or None if the node cannot provide one now."""

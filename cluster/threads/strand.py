@@ -9,17 +9,20 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from queue import SimpleQueue
+from threading import Thread
 from time import monotonic
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeVar, cast
 
 from greenlet import getcurrent
 
-from exdbsql.cluster.threads.fibers import Fibers, offload, sleep
+from exdbsql.cluster.threads.fibers import Fibers, sleep
+from exdbsql.cluster.threads.request_queue import Call
 
 log = logging.getLogger("exdbsql.cluster")
 
 T = TypeVar("T")
+_Jobs = SimpleQueue[tuple[Callable[[], object], Call] | None]
 
 SLICE_S: Final = 0.002
 """A series of brief steps lets the clients go first after so long."""
@@ -40,7 +43,7 @@ class Strand:
         self.is_busy = False
         self._queue: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
         self._fiber: object = None
-        self._thread: ThreadPoolExecutor | None = None
+        self._jobs: _Jobs | None = None
         self._slice_ends = 0.0
 
     @property
@@ -85,12 +88,18 @@ class Strand:
         """Call a function that may take long. The strand's fiber waits for a thread to do it."""
         if getcurrent() is not self._fiber:
             return work()
-        if self._thread is None:
-            self._thread = ThreadPoolExecutor(1, "exdbsql-node")
-        try:
-            return offload(work, self._thread)
-        finally:
-            self._slice_ends = monotonic() + SLICE_S
+        if self._jobs is None:
+            jobs = _Jobs()
+            Thread(target=_serve, args=[jobs], name="exdbsql-node", daemon=True).start()
+            self._jobs = jobs
+        call = Call()
+        self._jobs.put((work, call))
+        call.wait()
+        self._slice_ends = monotonic() + SLICE_S
+        result, error = cast("tuple[T, BaseException | None]", call.result)
+        if error is not None:
+            raise error
+        return result
 
     def give_way(self) -> None:
         """Let the loop run a turn if the strand has used up its slice."""
@@ -110,6 +119,16 @@ class Strand:
 
     def close(self) -> None:
         """End the thread."""
-        if self._thread is not None:
-            self._thread.shutdown(wait=False)
-            self._thread = None
+        if self._jobs is not None:
+            self._jobs.put(None)
+            self._jobs = None
+
+
+def _serve(jobs: _Jobs) -> None:
+    """The strand's thread. It saves each commit on a slow disk, and an executor would add 30 calls to each."""
+    for work, call in iter(jobs.get, None):
+        try:
+            call.settle((work(), None))
+        except BaseException as error:  # noqa: BLE001  the strand raises it
+            call.settle((None, error))
+        del work, call  # they may hold a snapshot

@@ -186,6 +186,13 @@ class Replication:
         """Whether the node has caught up with its cluster since it started or began to attach."""
         return self._is_member
 
+    def is_standby(self) -> bool:
+        """Whether the node cannot commit to its cluster. A short election does not count, because commits wait for it.
+
+        PostgreSQL's clients skip a standby when they look for a primary. Node-local tables stay writable (R9).
+        """
+        return self._detachment is not None or not (self._is_member and self.node.can_commit())
+
     def wait_ready(self) -> None:
         """Wait until the node first becomes a synchronised member of a quorum.
 

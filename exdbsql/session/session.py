@@ -9,7 +9,6 @@ import os
 from _thread import start_new_thread
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
-from functools import partial
 from math import inf
 from threading import Thread
 from time import monotonic, perf_counter, sleep
@@ -29,7 +28,6 @@ from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters, Result, result_of
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.replication.standby import is_standby
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.errors import Error, InterfaceError, ProgrammingError
@@ -113,7 +111,7 @@ class Session:
         self.notices: list[Notice] = []
         in_cluster = database.replication is not None
         if database.replication is not None:
-            self.settings.is_standby = partial(is_standby, database.replication)
+            self.settings.is_standby = database.replication.is_standby
         locks = SessionCoordination(database, self.settings, self._running, self.notice)
         self.coordination: SessionCoordination = locks
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)

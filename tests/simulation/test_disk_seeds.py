@@ -5,6 +5,7 @@ marker, some stop in good order. Whoever comes back first, nothing is lost.
 import pytest
 
 from exdbsim import broken_disks
+from exdbsim.checks import Violation
 from exdbsim.runs import first_failure, run_kind
 from exdbsim.world import Breaker, World
 
@@ -41,3 +42,30 @@ def test_the_database_comes_back_from_its_disks() -> None:
 @pytest.mark.slow
 def test_a_broken_rule_is_found(breaker: Breaker, says: str) -> None:
     assert first_failure(range(200), breaker, ranks=(1, 1, 1), says=says, disks=True) is not None
+
+
+def crash_between_sending_and_saving(seed: int, breaker: Breaker | None = None) -> None:
+    """The leader dies after it has sent an entry. Each follower dies after its reply, and must have saved the entry."""
+    world = World(seed, breaker, gentle=True, ranks=(1, 1, 1), disks=True, lazy=False)
+    world.settle()
+    (leader,) = (node for node in world.nodes if node.replica.core.leader == node.id)
+    leader.replica.submit(leader.machine.command(world.rng))
+    sent, index = leader.replica.ready(), leader.replica.core.log.last_index
+    assert sent.save is None and len(sent.messages) == 2 and leader.disk.last_index < index
+    world.checks.stepped(leader, sent, world.nodes)
+    for to, message in sent.messages[: 1 + seed % 2]:
+        follower = world.nodes[to]
+        follower.replica.step(leader.id, message)
+        follower.doom = 3
+        world.turn(follower)
+        if follower.disk.last_index < index:
+            raise Violation(f"node {to} has acknowledged entry {index} without saving it")
+    world.crash(leader)
+    world.settle()
+
+
+def test_a_leader_may_lose_entries_that_it_has_sent() -> None:
+    for seed in range(20):
+        crash_between_sending_and_saving(seed)
+    with pytest.raises(Violation, match="without saving"):
+        crash_between_sending_and_saving(0, broken_disks.replies_before_it_saves)

@@ -30,7 +30,7 @@ def test_a_quorum_is_enough_and_the_other_hears_in_fewer_messages() -> None:
     for _ in range(LAG - 1):
         _commit(cluster, cluster.leader())
     assert cluster.nodes[spared].core.log.last_index == leader.core.log.last_index - (LAG - 1)
-    assert leader.owes_news()
+    assert leader.core.leading.owes_news()
     for _ in range(2):
         _commit(cluster, cluster.leader())
     assert cluster.nodes[spared].core.log.last_index >= leader.core.log.last_index - 1
@@ -42,7 +42,7 @@ def test_a_tick_or_the_host_sends_everything_to_everybody() -> None:
     assert cluster.nodes[spared].core.log.last_index < leader.core.log.last_index
     leader.tell()
     cluster._process_ready()
-    assert len(cluster.ledgers[spared].lines) == 2 and not leader.owes_news()
+    assert len(cluster.ledgers[spared].lines) == 2 and not leader.core.leading.owes_news()
     _commit(cluster, cluster.leader())
     cluster.run(for_ms=20)
     assert len(cluster.ledgers[spared].lines) == 3

@@ -107,7 +107,7 @@ class Node:
         selector._waker.close()
         selector._epoll = selector._waker = self
         selector.peers.update({REPLY: self.hear, WAKEUP: self.wakeups.clear})
-        replica = SimpleNamespace(has_ready=False, owes_news=bool, core=Mock())
+        replica = SimpleNamespace(has_ready=False, core=Mock(leading=Mock(progress={})))
         self.ready_loop = loop = ready_loop.ReadyLoop(0, replica, self, None, Mock(), ClusterWindow())
         self.queue = loop.request_queue
         self.queue.attach(partial(selector.post, loop.work))

@@ -25,6 +25,11 @@ def sends_before_it_saves(replica: Replica) -> None:
     core.persistence.take = patched  # type: ignore[method-assign]
 
 
+def replies_before_it_saves(replica: Replica) -> None:
+    """A follower postpones its save as a leader does."""
+    replica.core.persistence.may_wait = lambda: True  # type: ignore[method-assign]
+
+
 def counts_itself_before_it_has_saved(replica: Replica) -> None:
     """R5: a leader takes what it has just appended for something that it holds."""
     core = replica.core
