@@ -110,8 +110,8 @@ def contents(engine):
 
 
 def _rows(store):
-    classes = [sorted(map(repr, set(map(type, column)))) for column in zip(*store.rows.values(), strict=True)]
-    return classes, sorted(map(pack, store.rows.items()))
+    classes = [sorted(map(repr, set(map(type, column)))) for column in zip(*store.rows_at().values(), strict=True)]
+    return classes, sorted(map(pack, store.rows_at().items()))
 
 
 @contextmanager

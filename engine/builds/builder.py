@@ -15,21 +15,17 @@ from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, closing
 from dataclasses import dataclass
 from time import thread_time
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
-from exdbsql.engine.builds.build import Build, Source
-from exdbsql.engine.builds.index_build import IndexBuild
-from exdbsql.engine.builds.inverted_build import InvertedBuild
 from exdbsql.engine.builds.pacing import Pacing
-from exdbsql.engine.builds.table_build import Conversion, TableBuild
+from exdbsql.engine.mvcc.builds.build import Build, Source
+from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import Error
-
-B = TypeVar("B", bound=Build)
 
 CAUGHT_UP_S: Final = 0.005
 """A rehearsal ends when catching up has taken less processor time than this."""
@@ -123,7 +119,7 @@ class Builder:
 
     def __init__(self, reported: Builds | None = None) -> None:
         self._reported = reported
-        self._sources: dict[TableStore, TableBuild] = {}
+        self._sources: dict[TableStore, Source] = {}
 
     def fill_table(self, store: TableStore, source: Source, conversion: Conversion, recipe: object) -> None:
         """Give a new table the converted rows of `source`, and its primary index.
@@ -132,9 +128,9 @@ class Builder:
             Error: that of the conversion.
         """
         subject = f"rewriting table {store.name}"
-        build = self._finished(TableBuild(source, conversion, store.size_of), recipe, subject)
-        self._sources[store] = build
-        store.adopt_rows(build.rows, build.size, build.disposal)
+        build = self._finished(store.build_rows(source, conversion), recipe, subject)
+        self._sources[store] = cast(Source, build)
+        build.hand_over(store)
         if store.primary is not None:
             self.fill_index(store.primary, store.primary.split, conversion.duplicate, may_fail=False)
 
@@ -147,10 +143,10 @@ class Builder:
             Error: a duplicate, or the error of an expression.
         """
         source: Source = self._sources.get(index.store, index.store)
-        build = (InvertedBuild if index.is_inverted else IndexBuild)(source, index, duplicate, may_fail=may_fail)
+        build = index.store.build_index(index, source, duplicate, may_fail)
         self._finished(build, (index.is_primary, recipe), f"building index {index.name}").hand_over(index)
 
-    def _finished(self, fresh: B, recipe: object, subject: str) -> B:
+    def _finished(self, fresh: Build, recipe: object, subject: str) -> Build:
         """Return the finished build `fresh`, or an equivalent one."""
         fresh.begin_pass(follows=False)
         while fresh.step():
@@ -176,7 +172,7 @@ class Completion(Builder):
         """Release the builds that were not needed."""
         self._builds.close()
 
-    def _finished(self, fresh: B, recipe: object, subject: str) -> B:
+    def _finished(self, fresh: Build, recipe: object, subject: str) -> Build:
         kept = self._builds.find(recipe, fresh)
         if kept is not None:
             self._builds.kept.remove(kept)  # its result gets one owner
@@ -185,7 +181,7 @@ class Completion(Builder):
                     build.begin_pass()
                     while build.step():
                         pass
-                    return cast(B, build)
+                    return build
         return super()._finished(fresh, recipe, subject)
 
 
@@ -234,7 +230,7 @@ class Rehearsal(Builder):
             if thread_time() - began < CAUGHT_UP_S:
                 return
 
-    def _finished(self, fresh: B, recipe: object, subject: str) -> B:
+    def _finished(self, fresh: Build, recipe: object, subject: str) -> Build:
         builds = self._builds
         with self._commit_lock, builds.lock:
             self._check_open()
@@ -245,7 +241,7 @@ class Rehearsal(Builder):
                 builds.kept = [*(other for other in builds.kept if other.is_usable), kept]
         self._run_pass(kept)
         self._used.append(kept)
-        return cast(B, kept.build)
+        return kept.build
 
     @in_own_context
     def _run_pass(self, kept: _Kept) -> None:

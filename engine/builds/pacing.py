@@ -7,7 +7,7 @@ that thread may itself be waiting for a core. During a pause, the commit runs wi
 from time import monotonic, sleep, thread_time
 from typing import Final, Protocol
 
-from exdbsql.engine.builds.slices import SLICE_S
+from exdbsql.engine.mvcc.builds.slices import SLICE_S
 from exdbsql.schema.base.preemption import give_way
 
 BUSY_S: Final = 0.5

@@ -99,8 +99,9 @@ def use_level(database: Database, level: int) -> None:
 
 def _is_taken(index: ComputedIndex, old: _OldIndex, value: Any, writes: Mapping[Key, Row | None]) -> bool:
     """Whether a row outside `writes` has this value under the old rules."""
-    keys = index.keys(value) + _different(index, old).keys(value)
-    return any(key not in writes and same(old.verify(index.store.rows[key]), value) for key in keys)
+    store = index.store
+    keys = store.lookup(index, (value,)) + store.lookup(_different(index, old), (value,))
+    return any(same(old.verify(row), value) for row in store.get_many([key for key in keys if key not in writes]))
 
 
 def _different(index: ComputedIndex, old: _OldIndex) -> ComputedIndex:
@@ -114,7 +115,7 @@ def _different(index: ComputedIndex, old: _OldIndex) -> ComputedIndex:
         function = IndexFunction(if_different, old.function.parts)
         old.different = ComputedIndex(store, IndexDef(index.name, store.name, index.definition), lambda: function)
         with overriding(None):
-            old.different.add_many(store.rows)
+            old.different.rebuild()
         store.retired.append(weakref.ref(old.different))  # commits maintain it, but no plan can choose it
         store.adopt_indexes(store.indexes)
     return old.different

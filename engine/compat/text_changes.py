@@ -16,7 +16,7 @@ from exdbsql.engine.ddl.definition_changes import (
 )
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
 from exdbsql.engine.ddl.new_columns import computes_values, refuse_computed_values, rows_without_values, volatile_column
-from exdbsql.engine.ddl.stores import indexes_for, new_store, not_written
+from exdbsql.engine.ddl.stores import indexes_for, new_store
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
 from exdbsql.engine.txn.rebuilds import rebuilt, same_key
@@ -117,13 +117,13 @@ class _Run:
         may_fail = self.in_log and not rows_differ
         if not is_written and store is database.tables_by_id.get(table.id) and only_validates(statement):
             check = row_change(statement, before, old, made, table)
-            for row in store.rows.values():
+            for row in store.rows_at().values():
                 check(row)
             self.validated.add(store)
         elif is_written or is_changed or own_values:
             self.change.indexes.pop(store, None)
             change = row_change(statement, before, old, made, table) if is_changed else None
-            rows = not_written(store, self.written.get(table.id, ()) if same_key(old, table) else ())
+            rows = store.rows_at(writes=dict.fromkeys(self.written.get(table.id, ()) if same_key(old, table) else ()))
             if (rows or rows_differ) and (own_values or volatile_column(statement, made, table) is not None):
                 raise refuse_computed_values(table) if rows_differ else rows_without_values(table.name)
             anew = rebuilt(store, table, made, rows, database.head[0] + 1, change, may_fail=may_fail)

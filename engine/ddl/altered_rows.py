@@ -33,11 +33,11 @@ from exdbsql.engine.ddl.new_columns import (
 )
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.rehearsal import FEW_ROWS
+from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, rekeyed, same_key
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
@@ -341,9 +341,9 @@ def _reading_computed(action: Action, indexes: Iterable[IndexDef]) -> list[Index
 def _build_for_commit(action: Action, transaction: "Transaction", origin: TableStore, checked: list[IndexDef]) -> None:
     """Build new indexes on the committed table, where the commit finds them. Those in `checked` may raise errors."""
     wanted = set(checked)
-    if len(origin.rows) > FEW_ROWS and active_overrides() is None and not only_renames(action.statement):
+    if origin.count() > FEW_ROWS and active_overrides() is None and not only_renames(action.statement):
         wanted |= set(action.made.indexes_of(action.new.name)) - set(action.before.indexes_of(action.old.name))
-    for index in sorted(wanted, key=lambda index: index.name) if origin.rows else ():
+    for index in sorted(wanted, key=lambda index: index.name) if origin.count() else ():
         build_index(origin, index, action.made, may_fail=not action.rows_differ, builder=transaction.rehearsal())
 
 
@@ -351,7 +351,7 @@ def _verify_indexes(action: Action, transaction: "Transaction", rows: dict[Key, 
     """Raise the error of a duplicate value or a failing expression. The other indexes are not built."""
     if rows and indexes:
         store = TableStore(action.new, 0)
-        store.rows = rows
+        store.load(rows)
         for index in indexes:
             builder = Builder(transaction.own_builds())
             build_index(store, index, action.made, may_fail=not action.rows_differ, builder=builder)

@@ -12,7 +12,7 @@ Catalogs = Iterable[PrivateCatalog | None]
 def report_discarded(engine: EngineState, ended: Catalogs, remaining: Catalogs) -> None:
     """Report the storage of the `ended` catalogs that neither the `remaining` ones nor the database have."""
     stores = _own_stores(ended)
-    if held := footprint_of(store for store in stores if store.rows):
+    if held := footprint_of(store for store in stores if store.count()):
         committed = filter(None, (engine.tables.get(store.name) for store in stores))
         kept = {disposal for store in (*committed, *_own_stores(remaining)) for disposal in store.disposals()}
         engine.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})

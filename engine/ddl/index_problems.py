@@ -24,10 +24,8 @@ def review_table(database: SchemaOwner, store: TableStore, rows: Iterable[Row | 
     The caller holds the commit lock.
     """
     for index in store.functional_indexes:
-        if index.is_constraint and "conflicts" not in index.warnings:
-            values = index.buckets if rows is None else map(index.value_of, filter(None, rows))
-            if any(len(index.rivals(value)) > 1 for value in values):
-                index.warn_of_conflicts()
+        if index.is_constraint and "conflicts" not in index.warnings and index.has_conflicts(rows):
+            index.warn_of_conflicts()
         if index.warn_of_failure():
             _outdate_plans(database)
 
@@ -54,8 +52,7 @@ def reindex(
         return
     seen = TableStore(store.definition, 0)
     with database.commit_lock:
-        rows = {**store.rows, **own}
-    seen.rows = {key: row for key, row in rows.items() if row is not None}
+        seen.load(store.rows_at(writes=own))
     build_index(seen, definition, dictionary)
     with database.commit_lock:
         for index in indexes:

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.ddl.alterations import type_changes
 from exdbsql.engine.mvcc.definition_compiler import compiler
+from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_actions import check_parents
-from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError

@@ -84,7 +84,7 @@ def successors(
     doubtful = [DoubtfulRows(one.former, one.match.fate) for one in found.values() if not one.match.is_exact]
     settled = {one.former for one in found.values()} | {one for one in dropped if one.name not in made.tables}
     doubtful += [DoubtfulRows(store, "discarded") for store in stores if store not in settled]
-    return found, [one for one in doubtful if one.store.rows]
+    return found, [one for one in doubtful if one.store.count()]
 
 
 def is_recorded(before: Dictionary, made: Dictionary) -> bool:
@@ -114,7 +114,7 @@ def _converted(store: TableStore, before: Dictionary, made: Dictionary, match: M
     checked = checked_indexes(made, table)
     has_stale_functions = not all(index.is_plain for index in checked) and before.types != made.types
     if match.change or needs_rebuild(old, table) or has_stale_functions or checked - checked_indexes(before, old):
-        anew = rebuilt(store, table, made, store.rows, version, match.change, may_fail=False)
+        anew = rebuilt(store, table, made, store.rows_at(), version, match.change, may_fail=False)
         if match.is_exact:
             carry_dots(store, anew)
         return anew

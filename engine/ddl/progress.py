@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, TypeVar
 
-from exdbsql.engine.builds.slices import time_slices
+from exdbsql.engine.mvcc.builds.slices import time_slices
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction

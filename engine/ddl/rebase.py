@@ -77,7 +77,7 @@ def _own_tables(
 def _with_indexes(transaction: Transaction, store: TableStore, made: Dictionary) -> TableStore:
     """A copy of a private table to which another transaction has added an index."""
     own = transaction.by_table[store].writes if store in transaction.by_table else {}
-    anew = rebuilt(store, store.definition, made, {key: row for key, row in store.rows.items() if key not in own}, 0)
+    anew = rebuilt(store, store.definition, made, store.rows_at(writes=dict.fromkeys(own)), 0)
     move_writes(transaction, anew, own, None)
     return anew
 

@@ -34,7 +34,7 @@ def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
         if altered.is_rewritten or store.shape != origin.shape or not after <= before:
             is_costly = altered.mapping.has_computed or not all(index.is_plain for index in after)
             rows_differ = database.in_cluster and origin.kind is not REPLICATED
-            if rows_differ or len(origin.rows) > (0 if is_costly else FEW_ROWS):
+            if rows_differ or origin.count() > (0 if is_costly else FEW_ROWS):
                 return True
     return False
 

@@ -9,7 +9,6 @@ from operator import itemgetter
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.new_columns import rows_without_values
-from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.altered_table import AlteredTable, CaughtUp
@@ -71,13 +70,12 @@ def _catch_up(altered: AlteredTable, version: int, written: Collection[Key]) -> 
     if altered.caught_up is None:
         altered.caught_up = _at_snapshot(altered, _unchanged_columns(altered))
     state = altered.caught_up
-    chains = copy_of(origin.chains) if origin.changed_at > state.version else {}
     positions = _computed_positions(altered, state.unchanged)
     computed: dict[Key, Row] = {}
-    for key in [key for key, chain in chains.items() if chain[0] > state.version and key not in written]:
+    for key in [key for key in origin.changed_keys(state.version) if key not in written]:
         if altered.is_emptied:
             raise rows_without_values(origin.name)
-        old = row = origin.rows.get(key)
+        old = row = origin.newest(key)
         if old is None or row is None:
             continue
         for change in altered.changes:

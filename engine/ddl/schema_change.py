@@ -139,7 +139,7 @@ def _former_orphans(database: SchemaOwner, reference: Reference) -> Iterator[obj
     child = database.tables_by_id.get(reference.child.definition.id)
     for former in () if child is None else database.links.outgoing.get(child, ()):
         if former.key == reference.key:
-            yield from orphaned_values(former, former.child.rows)
+            yield from orphaned_values(former, former.child.rows_at())
 
 
 def _relied_on(
@@ -150,7 +150,7 @@ def _relied_on(
     if change.has_new_references:
         yield from (one for one in schema_change.links.outgoing.get(store, ()) if one.key.is_valid)
     mapping = change.mapping
-    is_replaced = mapping is not None and any(key in old.rows for key in written.get(change.table_id, ()))
+    is_replaced = mapping is not None and any(old.newest(key) is not None for key in written.get(change.table_id, ()))
     for reference in schema_change.links.incoming.get(store, ()):
         is_computed = mapping is not None and any(mapping.sources[at].is_computed for at in reference.parent_positions)
         if change.is_emptied or is_replaced or is_computed:

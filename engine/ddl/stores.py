@@ -5,7 +5,7 @@ from functools import partial
 from typing import Protocol
 
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.builds.table_build import Conversion
+from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
@@ -116,13 +116,8 @@ def _fill(
         without,
     )
     builder.fill_table(store, old, conversion, recipe)
-    if builder.is_final and len(store.rows) + sum(map(old.rows.__contains__, without)) != len(old.rows):
+    if builder.is_final and store.count() + len(without) - old.get_many(without).count(None) != old.count():
         raise ProtocolError(f"the new values of table {old.name} are incomplete")
-
-
-def not_written(store: TableStore, written: Collection[Key]) -> Mapping[Key, Row]:
-    """The rows that a commit leaves alone."""
-    return {key: row for key, row in store.rows.items() if key not in written} if written else store.rows
 
 
 def indexes_for(

@@ -82,7 +82,7 @@ def _chunks(
         yield head
         sent = 0
         for store in stores:
-            has_columns = by_column and suits_columns(len(store.rows), len(store.definition.columns))
+            has_columns = by_column and suits_columns(store.count(), len(store.definition.columns))
             max_rows = min(ROWS, rows_per_chunk(store.definition, has_columns))
             for chunk, rows in row_chunks(transaction, store, max_rows, BYTES, has_columns):
                 sent += rows

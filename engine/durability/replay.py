@@ -129,7 +129,7 @@ class Replay:
     def _tombstones(self, _: int, table_id: int, known_to_all: Sequence[tuple[int, int]]) -> None:
         store = self._store(table_id)
         if store.distributed is not None:
-            store.distributed.forget_tombstones(store.rows, dict(known_to_all))
+            store.distributed.forget_tombstones(store.newest, dict(known_to_all))
 
     def _shipped(self, _: int, operation: str, source: int, tables: Sequence[Any]) -> None:
         self._database.exchange.prepare_again(operation, source, tables)

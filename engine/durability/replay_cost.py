@@ -4,7 +4,6 @@ The estimate follows from what a change has built. It depends neither on the for
 work was done ahead of the commit.
 """
 
-from itertools import islice
 from time import thread_time
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -48,13 +47,13 @@ class ReplayCost:
             store = database.tables[new.name]
             is_kept = old is not None and before.tables[old.name] is store
             if old is None or not is_kept or (old.checks, old.foreign_keys) != (new.checks, new.foreign_keys):
-                cost_s += len(store.rows) * ROW_S
+                cost_s += store.count() * ROW_S
             for index in store.indexes.values():
                 if index not in self._row_s:
                     self._row_s[index] = ROW_S + (
                         _expression_s(index, store) if index.is_computed or index.is_inverted else 0.0
                     )
-                    cost_s += len(store.rows) * self._row_s[index]
+                    cost_s += store.count() * self._row_s[index]
         self.total_s += cost_s
 
     def load_s(self) -> float:
@@ -63,13 +62,13 @@ class ReplayCost:
 
     def _table_load_s(self, store: TableStore) -> float:
         indexes_s = sum(self._row_s.get(index, ROW_S) for index in list(store.indexes.values()))
-        return CHANGE_S + len(store.rows) * (ROW_S + indexes_s)
+        return CHANGE_S + store.count() * (ROW_S + indexes_s)
 
 
 def _expression_s(index: Index, store: TableStore) -> float:
     """The least time that the index's expressions and terms take for one of a few rows."""
     times: list[float] = []
-    for row in islice(store.rows.values(), SAMPLE_ROWS):
+    for row in store.sample(SAMPLE_ROWS):
         began = thread_time()
         value = index.value_of(row)
         if index.is_inverted and index.holds(value):

@@ -31,9 +31,9 @@ class Seed:
     def of(cls, database: Database) -> Self | None:
         """The contents of an idle database, or None if it has none."""
         tables = {
-            name: pack([list(store.rows), list(store.rows.values())])
+            name: pack([list(rows), list(rows.values())])
             for name, store in database.tables.items()
-            if store.rows
+            if (rows := store.rows_at())
         }
         upcoming = database.sequences.upcoming
         sequences = {

@@ -17,21 +17,18 @@ from exdbsql.schema.base.gc_untracking import untrack_source
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
 
-Apply = Callable[[Any, int, Mapping[Key, Row | None]], int]
-"""``apply(store, version, writes)`` returns the growth in estimated bytes. A row of None is a deletion."""
-
 _BATCH: Final = 8
 """More writes than this are applied as one batch."""
 
 _KEEP_PREIMAGE: Final = f"""\
-    if store.scans is None:
-        store.changes_from = version
+    if store._scans is None:
+        store._changes_from = version
     else:
         note_changes(store, version, writes)
     if len(writes) > {_BATCH}:
         return store.apply_many(version, writes, changes_indexes)
-    rows = store.rows
-    chains = store.chains
+    rows = store._rows
+    chains = store._chains
     growth = 0
     for key in writes:
         old = rows.get(key)
@@ -42,7 +39,7 @@ _KEEP_PREIMAGE: Final = f"""\
             chain = chains[key]
             chain = chains[key] = (version, old, chain, chain[3] + 1)
             if wants_thinning(chain):
-                store.deep.append(key)
+                store._deep.append(key)
         else:
             chains[key] = (version, old, None, 1)"""
 
@@ -67,8 +64,8 @@ def _index_lines(index: Index, name: str) -> tuple[list[str], list[str], list[st
     """Lines that maintain an index for an insert, a deletion and an update of `key`, like `Index.replace`."""
     if index.is_primary:
         arguments = "key" if index.width == 1 else "key, key"
-        return [f"{name}.sorted_part.add({arguments})"], [f"{name}.sorted_part.remove({arguments})"], []
-    add = remove = move = ["store.has_gone = True", f"{name}.replace(key, old, row, version)"]
+        return [f"{name}._sorted_part.add({arguments})"], [f"{name}._sorted_part.remove({arguments})"], []
+    add = remove = move = ["store._has_gone = True", f"{name}.replace(key, old, row, version)"]
     if index.is_computed or index.is_inverted:
         return add, remove, move
 
@@ -76,12 +73,12 @@ def _index_lines(index: Index, name: str) -> tuple[list[str], list[str], list[st
         return f"({', '.join(f'{row}[{at}]' for at in index.positions)})"
 
     if not index.order.may_be_nan:
-        add = [f"{name}.entries.add({value('row')}, key)"]
+        add = [f"{name}._entries.add({value('row')}, key)"]
         remove = [
             f"value = {value('old')}",
-            "store.has_gone = True",
-            f"{name}.gone.setdefault(value, {{}})[key] = version",
-            f"{name}.entries.remove(value, key)",
+            "store._has_gone = True",
+            f"{name}._gone.setdefault(value, {{}})[key] = version",
+            f"{name}._entries.remove(value, key)",
         ]
         move = remove + add
     changed = " or ".join(f"old[{at}] is not row[{at}] and old[{at}] != row[{at}]" for at in index.positions)
@@ -100,7 +97,7 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
             lines.extend(more)
     if store.retired:
         body += [
-            "store.has_gone = True",
+            "store._has_gone = True",
             "for index in store.retired_indexes():",
             "    index.replace(key, old, row, version)",
         ]
@@ -119,9 +116,9 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
     # An exchange installs rows under a future version, while other commits continue.
     newest = "version" if store.distributed is None else "max(version, store.changed_at)"
     head = ["def apply(store, version, writes):", f"    store.changed_at = {newest}"]
-    if store.journals:
-        head.append("    store.journals.note(writes)")
+    if store._journals:
+        head.append("    store._journals.note(writes)")
     tail = ["    return growth"] if store.size_of is None else ["    store.size += growth", "    return growth"]
-    apply: Apply = define_cached("apply", [*head, _KEEP_PREIMAGE, *indented(body, 2), *tail], scope)
+    apply: Callable[..., int] = define_cached("apply", [*head, _KEEP_PREIMAGE, *indented(body, 2), *tail], scope)
     store.apply = apply
     return apply(store, version, writes)

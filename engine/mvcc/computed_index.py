@@ -15,7 +15,7 @@ queries.
 
 import logging
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from operator import is_not
@@ -130,7 +130,12 @@ class ComputedIndex(Index):
 
     def rivals(self, value: Any) -> list[Key]:
         """Return the keys of the newest rows beside which no other row may have this value."""
-        return self.keys(value) if self.unique and not self.is_null(value) else []
+        return self._keys(value) if self.unique and not self.is_null(value) else []
+
+    def has_conflicts(self, rows: Iterable[Row | None] | None) -> bool:
+        """Whether one of these committed rows, or of all, violates the constraint."""
+        values = self._buckets if rows is None else map(self.value_of, filter(None, rows))
+        return any(len(self.rivals(value)) > 1 for value in values)
 
     def warn_of_conflicts(self) -> None:
         """Report once that committed rows violate the constraint."""

@@ -150,7 +150,7 @@ class ExclusionIndex(ComputedIndex):
 
     def conflicting(self, value: Any) -> list[tuple[Any, Key]]:
         """Return the (value, key) pairs of the newest rows that conflict with a value."""
-        entries = self.entries
+        entries = self._entries
         assert isinstance(entries, SearchedEntries)
         return [] if value is OUTSIDE else entries.conflicting(value)
 
@@ -160,7 +160,7 @@ class ExclusionIndex(ComputedIndex):
 
     def size(self) -> int:
         """Estimate the bytes of the entries."""
-        return super().size() + _VALUE_BYTES * len(self.buckets)
+        return super().size() + _VALUE_BYTES * len(self._buckets)
 
     def conflict(self, left: Any, right: Any) -> bool:
         """Whether rows with these values exclude each other."""

@@ -5,13 +5,16 @@ error aborts the transaction on every node. Any other exception would stop every
 """
 
 from collections.abc import Callable
-from typing import TypeVar
+from typing import Final, TypeVar
 
-from exdbsql.schema.errors import DataError, Error
+from exdbsql.schema.errors import DataError, Error, ProgrammingError
 from exdbsql.schema.sqlstate import DATA_EXCEPTION
 
 Argument = TypeVar("Argument")
 Value = TypeVar("Value")
+
+ROW_ERRORS: Final = (DataError, ProgrammingError, ArithmeticError, ValueError)
+"""The errors of expressions, which must not be reported for a row that may be invisible."""
 
 
 def with_known_errors(what: str, function: Callable[[Argument], Value]) -> Callable[[Argument], Value]:

@@ -40,7 +40,7 @@ def integers(
         scale: digits behind the point, in each value.
         room: bytes that may be kept; None for any number.
     """
-    scans = store.scans
+    scans = store._scans
     kept = None if scans is None else scans.lists.get(position)
     if scans is None or kept is None or kept[1] is not values or len(values) < LEAST_ROWS:
         return None  # a list that nobody else will ask for

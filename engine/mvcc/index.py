@@ -1,13 +1,13 @@
 """Indexes for equality and range lookups.
 
-The hash part, `buckets`, maps a value to its keys. The ordered part, `sorted_part`, holds the distinct values. Every
-commit maintains both through `entries` (:mod:`.entries` for one column, :mod:`.grouped_entries` for several). A primary
+The hash part, `_buckets`, maps a value to its keys. The ordered part, `_sorted_part`, holds the distinct values. Every
+commit maintains both through `_entries` (:mod:`.entries` for one column, :mod:`.grouped_entries` for several). A primary
 key uses the table's rows as its hash part.
 
-Both parts describe the newest committed rows. For older snapshots, `gone` records which keys lost each value, and at
+Both parts describe the newest committed rows. For older snapshots, `_gone` records which keys lost each value, and at
 which version. It is filled before the parts change and pruned with the version chains.
 
-A reader takes keys from the bucket first and from `gone` second, then checks each row against its snapshot. It thus
+A reader takes keys from the bucket first and from `_gone` second, then checks each row against its snapshot. It thus
 finds every visible row at any point in a concurrent commit.
 """
 
@@ -50,7 +50,7 @@ Gone = dict[Any, dict[Key, int]]
 
 
 class LazyGone:
-    """The `gone` dict of a bulk change. It is built on first use, because usually no snapshot needs it."""
+    """The `_gone` dict of a bulk change. It is built on first use, because usually no snapshot needs it."""
 
     __slots__ = ("_build", "_built")
 
@@ -94,18 +94,19 @@ class Index:
         is_computed: whether its values are more than the values of columns (:mod:`exdbsql.engine.mvcc.computed_index`).
         is_inverted: whether it has postings instead of buckets (:mod:`exdbsql.engine.mvcc.inverted_index`).
         nulls_equal: whether NULL is a value like any other for uniqueness.
-        entries, buckets, sorted_part, gone: see the module.
+        _entries, _buckets, _sorted_part, _gone: see the module.
     """
 
     __slots__ = (
         "__weakref__",
-        "buckets",
+        "_buckets",
+        "_entries",
+        "_gone",
+        "_sorted_part",
         "columns",
         "definition",
         "disposal",
-        "entries",
         "finds_all",
-        "gone",
         "is_costly",
         "is_functional",
         "is_usable",
@@ -114,7 +115,6 @@ class Index:
         "nulls_equal",
         "order",
         "positions",
-        "sorted_part",
         "split",
         "store",
         "stored_value_of",
@@ -172,7 +172,7 @@ class Index:
         self.where: str | None = None
         self.method = "btree"
         self.finds_all = True
-        self.gone: Gone | LazyGone = {}
+        self._gone: Gone | LazyGone = {}
         self.split = self._split()
         self.adopt(self.new_entries(is_ordered=True))
 
@@ -195,9 +195,9 @@ class Index:
     def adopt(self, entries: ColumnEntries | GroupedEntries, disposal: Disposal | None = None) -> None:
         """Replace the entries. `disposal` is that of their other owner, if they have one."""
         self.disposal = disposal or Disposal(entries)
-        self.entries = entries
-        self.buckets: Mapping[Any, Any] = entries.buckets
-        self.sorted_part: SortedBlocks | GroupedEntries = entries.ordered
+        self._entries = entries
+        self._buckets: Mapping[Any, Any] = entries.buckets
+        self._sorted_part: SortedBlocks | GroupedEntries = entries.ordered
 
     def pairs(self, keys: Iterable[Key], rows: Iterable[Row]) -> Iterator[tuple[Any, Key]]:
         """Iterate over (value, key) for those rows that the index holds."""
@@ -214,18 +214,18 @@ class Index:
         """Whether rows with this value are in the index."""
         return value is not OUTSIDE
 
-    def keys(self, value: Any) -> list[Key]:
+    def _keys(self, value: Any) -> list[Key]:
         """Keys of the newest rows with this value."""
-        return keys_of_bucket(self.buckets.get(value))
+        return keys_of_bucket(self._buckets.get(value))
 
-    def gone_keys(self, value: Any) -> list[Key]:
+    def _gone_keys(self, value: Any) -> list[Key]:
         """Keys that lost this value and whose former rows an open snapshot may see."""
-        keys = self.former_values().get(value)
+        keys = self._former_values().get(value)
         return list(keys) if keys else []
 
-    def former_values(self) -> dict[Any, Any]:
+    def _former_values(self) -> dict[Any, Any]:
         """Return a dict whose keys include every removed value that an open snapshot may see."""
-        gone = self.gone
+        gone = self._gone
         return gone.built() if isinstance(gone, LazyGone) else gone
 
     def is_null(self, value: Any) -> bool:
@@ -236,43 +236,43 @@ class Index:
         """Whether the value has a place in the order; the NULLs of an index of one column are kept apart."""
         return value is not None and value is not OUTSIDE
 
-    def key_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Key], Bound]:
+    def _key_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Key], Bound]:
         """Return the keys of `size` entries, and the bound at which to continue, or None at the end of the range.
 
         The result is meaningless after a concurrent commit.
         """
-        buckets, last = self.entries.bucket_batch(near, far, reverse, size)
+        buckets, last = self._entries.bucket_batch(near, far, reverse, size)
         rest = (last, not reverse) if len(buckets) == size else None
-        return keys_of_buckets(buckets) if self.has_duplicates() else buckets, rest
+        return keys_of_buckets(buckets) if self._has_duplicates() else buckets, rest
 
-    def buckets_between(self, start: Bound, stop: Bound) -> list[Any]:
+    def _buckets_between(self, start: Bound, stop: Bound) -> list[Any]:
         """Return all buckets of a range, in any order. The result is meaningless after a concurrent commit."""
         if self.is_primary and self.width == 1:
-            return self.sorted_part.batch(start, stop, False, maxsize)
-        return self.entries.buckets_between(start, stop)
+            return self._sorted_part.batch(start, stop, False, maxsize)
+        return self._entries.buckets_between(start, stop)
 
-    def note_queue(self, value: Any) -> None:
+    def _note_queue(self, value: Any) -> None:
         """Record that a reader has taken the first keys of a large bucket."""
-        if isinstance(self.entries, ColumnEntries):
-            self.entries.queues.setdefault(value, 0)
+        if isinstance(self._entries, ColumnEntries):
+            self._entries.queues.setdefault(value, 0)
 
-    def has_duplicates(self) -> bool:
+    def _has_duplicates(self) -> bool:
         """Whether a bucket may have several keys."""
-        return not self.is_primary and len(self.buckets) < len(self.store.rows)
+        return not self.is_primary and len(self._buckets) < len(self.store._rows)
 
     def size(self) -> int:
         """Estimate the bytes of the entries."""
-        return len(self.store.rows) * KEY_ENTRY_BYTES
+        return len(self.store._rows) * KEY_ENTRY_BYTES
 
     def check(self) -> None:
         """Raise InternalError if the entries disagree with the rows."""
         expected: dict[Any, set[Key]] = {}
-        for value, key in self.pairs(self.store.rows, self.store.rows.values()):
+        for value, key in self.pairs(self.store._rows, self.store._rows.values()):
             expected.setdefault(value, set()).add(key)
-        if not self.is_primary and {value: set(self.keys(value)) for value in self.buckets} != expected:
+        if not self.is_primary and {value: set(self._keys(value)) for value in self._buckets} != expected:
             raise InternalError(f"index {self.name} of table {self.store.name} differs from the rows")
-        found = list(self.sorted_part)
-        values = set(self.store.rows if self.is_primary else filter(self.is_ordered, expected))
+        found = list(self._sorted_part)
+        values = set(self.store._rows if self.is_primary else filter(self.is_ordered, expected))
         if set(found) != values or not all(a < b for a, b in pairwise(found)):
             raise InternalError(f"the order of index {self.name} of table {self.store.name} is broken")
 
@@ -281,7 +281,7 @@ class Index:
     def note_gone(self, value: Any, key: Key, version: int) -> None:
         """Keep for older snapshots that `key` had `value` until `version`."""
         if value is not OUTSIDE:
-            self.gone.setdefault(value, {})[key] = version
+            self._gone.setdefault(value, {})[key] = version
 
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """One row changed, appeared (`before` is None) or vanished (`after` is None)."""
@@ -290,10 +290,10 @@ class Index:
         if before is not None and (old := value_of(before)) is not OUTSIDE:
             if old == new:
                 return
-            self.gone.setdefault(old, {})[key] = version
-            self.entries.remove(old, key)
+            self._gone.setdefault(old, {})[key] = version
+            self._entries.remove(old, key)
         if new is not OUTSIDE:
-            self.entries.add(new, key)
+            self._entries.add(new, key)
 
     def find_moves(self, keys: list[Key], former: list[Row], rows: list[Row], moves: Moves) -> None:
         """Append to `moves` those updated rows whose value changes."""
@@ -309,11 +309,11 @@ class Index:
         keys, former, rows = moves
         if keys:
             self.remove_many(keys, former, version)
-            self.entries.add_many(self.pairs(keys, rows))
+            self._entries.add_many(self.pairs(keys, rows))
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
         """Add rows with new keys."""
-        self.entries.add_many(self.pairs(rows, rows.values()))
+        self._entries.add_many(self.pairs(rows, rows.values()))
 
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows. The caller must not change the collections afterwards."""
@@ -325,30 +325,30 @@ class Index:
                     gone.setdefault(value, {})[key] = version
             return gone
 
-        if self.gone or self.is_computed:  # a reader must not evaluate expressions for the commit
-            self.gone = recorded_in(self.former_values())
+        if self._gone or self.is_computed:  # a reader must not evaluate expressions for the commit
+            self._gone = recorded_in(self._former_values())
         else:
-            self.gone = LazyGone(lambda: recorded_in({}))
-        self.entries.remove_many(self.pairs(keys, former))
+            self._gone = LazyGone(lambda: recorded_in({}))
+        self._entries.remove_many(self.pairs(keys, former))
 
     def rebuild(self) -> None:
         """Rebuild the index from the rows."""
-        rows = self.store.rows
+        rows = self.store._rows
         entries = self.new_entries(is_ordered=True)
         entries.add_many(self.pairs(rows, rows.values()))
         self.adopt(entries)
 
     def forget_gone(self, floor: int) -> None:
-        """Forget what no snapshot from `floor` on needs. Readers rely on a `gone` dict never shrinking."""
-        self.gone = {
+        """Forget what no snapshot from `floor` on needs. Readers rely on a `_gone` dict never shrinking."""
+        self._gone = {
             value: needed
-            for value, keys in self.former_values().items()
+            for value, keys in self._former_values().items()
             if (needed := {key: version for key, version in keys.items() if version > floor})
         }
 
 
 class PrimaryIndex(Index):
-    """The primary key, seen as an index: its hash part is the table's rows, its `gone` the version chains."""
+    """The primary key, seen as an index: its hash part is the table's rows, its `_gone` the version chains."""
 
     __slots__ = ()
 
@@ -357,40 +357,40 @@ class PrimaryIndex(Index):
     def __init__(self, store: "TableStore", key: UniqueKey) -> None:
         super().__init__(store, key.name, [IndexColumn(column) for column in key.columns], True)
 
-    def keys(self, value: Any) -> list[Key]:
+    def _keys(self, value: Any) -> list[Key]:
         """The key itself, which may have no row now."""
         return [value]
 
-    def gone_keys(self, value: Any) -> list[Key]:
-        """Return no keys, because `keys` covers all versions."""
+    def _gone_keys(self, value: Any) -> list[Key]:
+        """Return no keys, because `_keys` covers all versions."""
         return []
 
-    def former_values(self) -> dict[Any, Any]:
+    def _former_values(self) -> dict[Any, Any]:
         """Return the version chains, whose keys include the deleted ones."""
-        return self.store.chains
+        return self.store._chains
 
-    def key_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Key], Bound]:
-        """Like `Index.key_batch`. The entries of a single column are the keys."""
+    def _key_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Key], Bound]:
+        """Like `Index._key_batch`. The entries of a single column are the keys."""
         if self.width > 1:
-            return super().key_batch(near, far, reverse, size)
-        keys = self.sorted_part.batch(near, far, reverse, size)
+            return super()._key_batch(near, far, reverse, size)
+        keys = self._sorted_part.batch(near, far, reverse, size)
         return keys, (keys[-1], not reverse) if len(keys) == size else None
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
         """Add rows with new keys."""
-        self._add_keys(self.entries, rows)
+        self._add_keys(self._entries, rows)
 
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows."""
-        if isinstance(self.entries, GroupedEntries):
-            self.entries.remove_many(zip(keys, keys, strict=True))
+        if isinstance(self._entries, GroupedEntries):
+            self._entries.remove_many(zip(keys, keys, strict=True))
         else:
-            self.entries.ordered.remove_sorted(self.order.sorted_entries(keys))
+            self._entries.ordered.remove_sorted(self.order.sorted_entries(keys))
 
     def rebuild(self) -> None:
         """Rebuild the ordered part from the rows."""
         entries = self.new_entries(is_ordered=True)
-        self._add_keys(entries, self.store.rows)
+        self._add_keys(entries, self.store._rows)
         self.adopt(entries)
 
     def _add_keys(self, entries: ColumnEntries | GroupedEntries, keys: Collection[Key]) -> None:

@@ -1,7 +1,7 @@
 """Inverted indexes, which find the rows whose values have certain terms.
 
-The entries describe the newest committed rows. For older snapshots, `gone` has the keys whose entries changed, grouped
-by ascending versions. A reader takes keys from the entries first and from `gone` second. It then tests its predicate on
+The entries describe the newest committed rows. For older snapshots, `_gone` has the keys whose entries changed, grouped
+by ascending versions. A reader takes keys from the entries first and from `_gone` second. It then tests its predicate on
 the row that its snapshot sees.
 """
 
@@ -44,7 +44,7 @@ _NOTHING: Final = OperatorClass("", "", "")
 
 
 def note_changed(gone: Gone, keys: Iterable[Key], version: int) -> None:
-    """Record in the `gone` of an inverted index that the entries of these keys change."""
+    """Record in the `_gone` of an inverted index that the entries of these keys change."""
     gone.setdefault(max(version, next(reversed(gone), version)), {}).update(dict.fromkeys(keys, version))
 
 
@@ -53,10 +53,10 @@ class InvertedIndex(ComputedIndex):
 
     Attributes:
         classes: the operator class of each key part.
-        postings: the entries.
+        _postings: the entries.
     """
 
-    __slots__ = ("classes", "postings")
+    __slots__ = ("_postings", "classes")
 
     is_inverted: ClassVar[bool] = True
 
@@ -77,24 +77,24 @@ class InvertedIndex(ComputedIndex):
     def adopt(self, entries: Any, disposal: Disposal | None = None) -> None:
         """Replace the postings. The parts of an ordered index stay empty."""
         super().adopt(Index.new_entries(self, is_ordered=True), disposal or Disposal(entries))
-        self.postings: Postings = entries
+        self._postings: Postings = entries
 
     def _split(self) -> int:
         return self.width - 1
 
     def size(self) -> int:
         """Estimate the bytes of the entries."""
-        return self.postings.size()
+        return self._postings.size()
 
     def changed_keys(self, snapshot: int) -> Iterator[Key]:
         """Iterate over keys that include all whose entries were changed or removed after an open snapshot."""
-        gone = self.former_values()
+        gone = self._former_values()
         for version in list(takewhile(snapshot.__lt__, chain.from_iterable(map(reversed, (gone,))))):  # atomic
             yield from list(gone[version])
 
     def note_gone(self, value: Any, key: Key, version: int) -> None:
         """Keep for older snapshots that `key` had another entry until `version`."""
-        note_changed(self.former_values(), (key,), version)
+        note_changed(self._former_values(), (key,), version)
 
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """Like `Index.replace`."""
@@ -105,11 +105,11 @@ class InvertedIndex(ComputedIndex):
         if old is not OUTSIDE:
             self.note_gone(old, key, version)
             if new is OUTSIDE:
-                self.postings.remove(old, key)
+                self._postings.remove(old, key)
             else:
-                self.postings.change(old, new, key)
+                self._postings.change(old, new, key)
         elif new is not OUTSIDE:
-            self.postings.add(new, key)
+            self._postings.add(new, key)
 
     def find_moves(self, keys: list[Key], former: list[Row], rows: list[Row], moves: Moves) -> None:
         """Append to `moves` those updated rows whose value may change."""
@@ -121,23 +121,23 @@ class InvertedIndex(ComputedIndex):
         """Apply the result of `find_moves`."""
         keys, former, rows = moves
         self.remove_many(keys, former, version)
-        self.postings.add_many(self.pairs(keys, rows))
+        self._postings.add_many(self.pairs(keys, rows))
 
     def add_many(self, rows: Any) -> None:
         """Add rows with new keys."""
-        self.postings.add_many(self.pairs(rows, rows.values()))
+        self._postings.add_many(self.pairs(rows, rows.values()))
 
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows."""
         if keys:
-            note_changed(self.former_values(), keys, version)
-            self.postings.remove_many(self.pairs(keys, former))
+            note_changed(self._former_values(), keys, version)
+            self._postings.remove_many(self.pairs(keys, former))
 
     def check(self) -> None:
         """Raise InternalError if the entries disagree with the rows."""
-        rows, expected = self.store.rows, self.new_entries(is_ordered=True)
+        rows, expected = self.store._rows, self.new_entries(is_ordered=True)
         expected.add_many(self.pairs(rows, rows.values()))
-        if self.postings.contents() != expected.contents():
+        if self._postings.contents() != expected.contents():
             raise InternalError(f"index {self.name} of table {self.store.name} differs from the rows")
 
 

@@ -27,13 +27,11 @@ from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.fixed_point import BYTES
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.scan_replay import Step, applied, replayed
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.versions import ROWS, Key, Row
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
-
-ROWS: Final = -1
-"""In the place of a column's position: the rows themselves."""
 
 MOST_CHANGES: Final = 256
 """So many changed rows are noted; with more the lists are made anew."""
@@ -87,15 +85,15 @@ class ScanCache:
 
 def note_change(store: "TableStore", version: int, key: Key, is_new: bool, row: Row | None) -> None:
     """Record one row change for the scan cache."""
-    changes = store.scan_changes
+    changes = store._scan_changes
     if len(changes) >= MOST_CHANGES:
-        scans = store.scans
+        scans = store._scans
         kept = [] if scans is None else [change for change in changes if change[0] > scans.version]
         if scans is None or len(kept) >= MOST_CHANGES:
             forget(store, version, len(changes))
             return
-        store.changes_from = scans.version  # first this: who reads the shorter list must not take it for the whole
-        store.scan_changes = changes = kept
+        store._changes_from = scans.version  # first this: who reads the shorter list must not take it for the whole
+        store._scan_changes = changes = kept
     changes.append((version, key, is_new, row))
 
 
@@ -105,7 +103,7 @@ def note_changes(store: "TableStore", version: int, writes: Mapping[Key, Row | N
         forget(store, version, len(writes))
         return
     for key, row in writes.items():
-        note_change(store, version, key, key not in store.rows, row)
+        note_change(store, version, key, key not in store._rows, row)
 
 
 def forget(store: "TableStore", version: int, changes: int | None = None) -> None:
@@ -113,13 +111,13 @@ def forget(store: "TableStore", version: int, changes: int | None = None) -> Non
 
     The derived caches stay while the number of `changes` is small for the table, because they may retain dead rows.
     """
-    store.changes_from = version
-    former, store.scans = store.scans, None
-    if former and former.derived and changes and 4 * (former.unnoted + changes) < len(store.rows):
+    store._changes_from = version
+    former, store._scans = store._scans, None
+    if former and former.derived and changes and 4 * (former.unnoted + changes) < len(store._rows):
         scans = ScanCache(-1, None)
         scans.derived, scans.unnoted = former.derived, former.unnoted + changes
-        store.scans = scans
-    store.scan_changes = []
+        store._scans = scans
+    store._scan_changes = []
 
 
 # what scans call
@@ -127,9 +125,9 @@ def forget(store: "TableStore", version: int, changes: int | None = None) -> Non
 
 def derived(store: "TableStore", key: Hashable, make: Callable[[], Any]) -> Any:
     """The cache that a batch form keeps under `key`. A table keeps only the most recently made ones."""
-    scans = store.scans
+    scans = store._scans
     if scans is None:
-        scans = store.scans = ScanCache(-1, None)
+        scans = store._scans = ScanCache(-1, None)
     scans.unnoted = 0
     found = scans.derived.get(key)
     if found is None:
@@ -139,40 +137,21 @@ def derived(store: "TableStore", key: Hashable, make: Callable[[], Any]) -> Any:
     return found
 
 
-def shared_rows(store: "TableStore", snapshot: int, room: int | None = None) -> list[Row] | None:
-    """All rows as `snapshot` sees them; None if the table has changed since it was taken.
-
-    `room`: bytes that may be kept; None for any number.
-    """
-    found = _shared(store, snapshot, (ROWS,), room)
-    return None if found is None else found[1][0]
-
-
-def shared_columns(
-    store: "TableStore", snapshot: int, positions: Sequence[int], room: int | None = None
+def columns(
+    store: "TableStore", snapshot: int, positions: Sequence[int], writes: Writes | None, room: int | None
 ) -> list[list[Any]] | None:
-    """The columns at `positions`, all in the same order of rows, as `snapshot` sees them; None and `room` as for
-    `shared_rows`.
-    """
-    found = _shared(store, snapshot, positions, room)
-    return None if found is None else found[1]
-
-
-def columns_with(
-    store: "TableStore", snapshot: int, positions: Sequence[int], writes: Mapping[Key, Row | None], room: int | None
-) -> list[list[Any]] | None:
-    """As `shared_columns`, with the few writes of a transaction over them; None also where that would take long."""
-    if len(writes) > MOST_CHANGES:
-        return None
-    found = _shared(store, snapshot, positions, room)
-    if found is None or found[0].keys is None:
+    """See `Shortcuts.cached_columns`. Return None after a newer commit or many `writes`."""
+    found = None if writes and len(writes) > MOST_CHANGES else _shared(store, snapshot, positions, room)
+    if found is None:
         return None
     scans, lists = found
-    rows = store.rows
+    if not writes:
+        return lists
+    rows = store._rows
     changes = [(0, key, key not in rows, row) for key, row in writes.items() if row is not None or key in rows]
-    if store.changed_at != scans.version:
+    if scans.keys is None or store.changed_at != scans.version:
         return None
-    made = replayed(scans.keys or [], changes)
+    made = replayed(scans.keys, changes)
     return None if made is None else [applied(values, made[1], at) for at, values in zip(positions, lists, strict=True)]
 
 
@@ -182,13 +161,13 @@ def _shared(
     changed_at = store.changed_at
     if changed_at > snapshot:
         return None
-    scans = store.scans
+    scans = store._scans
     is_first = scans is None
     if scans is None or scans.version != changed_at:
         former, scans = scans, _replayed(store, scans, changed_at) or ScanCache(changed_at, None)
         if former is not None:
             scans.derived, scans.unnoted = former.derived, former.unnoted
-        store.scans = scans
+        store._scans = scans
     if scans.keys is None and not is_first:  # a table that is scanned only once needs no keys
         _keep_keys(store, scans, room)
     found = []
@@ -203,7 +182,7 @@ def _shared(
             made = applied(kept[1], scans.steps[kept[0] :], position)
         else:
             try:
-                rows = store.rows.values()
+                rows = store._rows.values()
                 made = list(rows if position == ROWS else map(itemgetter(position), rows))
             except RuntimeError:  # a commit came between the making of the iterator and the first row
                 return None
@@ -219,25 +198,18 @@ def _shared(
     return scans, found
 
 
-def kept_rows(store: "TableStore") -> list[Row] | None:
-    """Return the cached row list, if any. It may be stale."""
-    scans = store.scans
-    kept = None if scans is None else scans.lists.get(ROWS)
-    return None if kept is None else kept[1]
-
-
 def _keep_keys(store: "TableStore", scans: ScanCache, room: int | None) -> None:
     """Record the keys of a long table, so that later changes can be applied to its lists."""
-    if len(store.rows) >= _LONG and (room is None or room >= len(store.rows) * _POINTER):
-        keys = list(store.rows)
+    if len(store._rows) >= _LONG and (room is None or room >= len(store._rows) * _POINTER):
+        keys = list(store._rows)
         if store.changed_at == scans.version:
             untrack(keys)
             scans.keys = keys
 
 
 def _replayed(store: "TableStore", scans: ScanCache | None, changed_at: int) -> ScanCache | None:
-    changes = list(store.scan_changes)  # before `changes_from`, which says whether they are all
-    if scans is None or scans.keys is None or not store.changes_from <= scans.version <= changed_at:
+    changes = list(store._scan_changes)  # before `changes_from`, which says whether they are all
+    if scans is None or scans.keys is None or not store._changes_from <= scans.version <= changed_at:
         return None
     found = replayed(scans.keys, [change for change in changes if scans.version < change[0] <= changed_at])
     if found is None:

@@ -3,32 +3,40 @@
 A commit holds the commit lock and takes these steps in order:
 
 1. Set `changed_at` of the table to the new version.
-2. Store a key's preimage in `chains`, then change its row.
-3. Store a lost index value in `gone`, then change the index. This may come before the change of the row.
+2. Store a key's preimage in `_chains`, then change its row.
+3. Store a lost index value in `_gone`, then change the index. This may come before the change of the row.
 4. After the last table, publish the version to new snapshots.
 
-Readers hold no lock and use the reverse order. They read `rows` or an index in one atomic call
+Readers hold no lock and use the reverse order. They read `_rows` or an index in one atomic call
 (:mod:`exdbsql.engine.mvcc.atomic`), then read `changed_at`. If it is not above the snapshot, the result is valid.
-Otherwise `chains` has every preimage they need. A visibility check thus costs one comparison per call.
+Otherwise `_chains` has every preimage they need. A visibility check thus costs one comparison per call.
 
 A snapshot may open at any time, so chains are always stored. They are dropped after the commit if no snapshot needs
 them.
 """
 
 import hashlib
+import itertools
 import weakref
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from itertools import compress, islice, repeat
 from operator import is_not, itemgetter, not_
 from sys import getsizeof
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
-from exdbsql.engine.mvcc.atomic import copy_of
+from exdbsql.engine.mvcc import fixed_point, index_reads, inverted_scan, scan_cache, short_scan, table_scans
+from exdbsql.engine.mvcc.apply_code import compile_and_apply
+from exdbsql.engine.mvcc.atomic import copy_of, last_of
+from exdbsql.engine.mvcc.batches import CACHED_ROWS, LARGEST_BATCH
+from exdbsql.engine.mvcc.builds.build import Build, Source
+from exdbsql.engine.mvcc.builds.index_build import IndexBuild
+from exdbsql.engine.mvcc.builds.inverted_build import InvertedBuild
+from exdbsql.engine.mvcc.builds.table_build import Conversion, TableBuild
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, make_unique_index
 from exdbsql.engine.mvcc.disposal import LARGE, Disposal, Footprint
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
+from exdbsql.engine.mvcc.generated_code import indented
 from exdbsql.engine.mvcc.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.index import Index, Moves, PrimaryIndex
 from exdbsql.engine.mvcc.journal import Journal, Journals
@@ -37,8 +45,11 @@ from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
 from exdbsql.engine.mvcc.sharing import Sharing
+from exdbsql.engine.mvcc.shortcuts import Shortcuts
+from exdbsql.engine.mvcc.storage import NEWEST, Storage, Writes
 from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import (
+    ROWS,
     THIN_AT_DEPTH,
     Chain,
     Key,
@@ -52,7 +63,7 @@ from exdbsql.engine.mvcc.versions import (
     wants_thinning,
 )
 from exdbsql.schema.base.allocator import release_when_quiet
-from exdbsql.schema.errors import InternalError, ProtocolError
+from exdbsql.schema.errors import Error, InternalError, ProtocolError
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Table, TableKind, UniqueKey
 from exdbsql.schema.types.nested_types import structure_to_wire
@@ -60,24 +71,20 @@ from exdbsql.schema.types.sql_types import SqlType
 
 _LINK_DEPTH: Final = 1
 _SAMPLED_ROWS: Final = 8
-
-CACHED_ROWS: Final = 512
-"""So many rows stay in the processor's cache between the passes of a bulk change."""
+_FEW_KEYS: Final = 16
 
 
-class TableStore:
-    """The rows of one table.
+class TableStore(Shortcuts, Storage):
+    """One table and its store in memory. Only this package uses the attributes that begin with an underscore.
 
     Attributes:
         definition: the table of the dictionary.
         kind: how its rows reach other nodes.
-        rows: newest committed rows by key. Read it with atomic calls only.
-        apply: applies committed writes (:mod:`exdbsql.engine.mvcc.apply_code`).
-        scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
-        scan_changes: what commits have changed since, all of it after the version `changes_from`.
-        chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.versions`).
-        changed_at: version of the newest commit that touches it.
-        has_gone: whether a commit may have added to `gone` of an index since `forget_versions`.
+        _rows: newest committed rows by key. Read it with atomic calls only.
+        _scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
+        _scan_changes: what commits have changed since, all of it after the version `_changes_from`.
+        _chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.versions`).
+        _has_gone: whether a commit may have added to `_gone` of an index since the last pruning.
         key_of: reads the key from a row; None if the key is a hidden row id.
         primary: the primary key as an index; None if there is none.
         indexes: the other indexes by name, those of unique constraints among them.
@@ -95,54 +102,54 @@ class TableStore:
         row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
         size_of_rows: their sum over some rows; 0 without a memory limit.
-        size: their sum over `rows`.
+        size: their sum over `_rows`.
         sharing: the pools of repeated values (:mod:`exdbsql.engine.mvcc.sharing`).
-        journals: record the changes for builds (:mod:`exdbsql.engine.mvcc.journal`).
+        _journals: record the changes for builds (:mod:`exdbsql.engine.mvcc.journal`).
         reserved: what prepared commits have reserved.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
-        deep: keys whose chains want thinning.
+        _deep: keys whose chains want thinning.
         distributed: DISTRIBUTED tables: dots and vector (:mod:`exdbsql.engine.replication.distributed`); else None.
     """
 
     __slots__ = (
+        "_chains",
+        "_changes_from",
+        "_credit",
+        "_deep",
         "_disposal",
+        "_has_gone",
+        "_journals",
+        "_rows",
+        "_scan_changes",
+        "_scans",
         "_staggering",
+        "_swept_floor",
         "apply",
-        "chains",
         "changed_at",
-        "changes_from",
         "checked_indexes",
         "costly_indexes",
-        "credit",
-        "deep",
         "deferrable_keys",
         "definition",
         "distributed",
         "dropped",
         "exclusions",
         "functional_indexes",
-        "has_gone",
         "indexes",
-        "journals",
         "key_of",
         "kind",
         "name",
-        "positions_of_key",
+        "newest",
         "primary",
         "rebuilt_at",
         "renamed_at",
         "reserved",
         "retired",
         "row_functions",
-        "rows",
-        "scan_changes",
-        "scans",
         "shape",
         "sharing",
         "size",
         "size_of",
         "size_of_rows",
-        "swept_floor",
         "touched",
         "unique_indexes",
     )
@@ -151,23 +158,24 @@ class TableStore:
         self.definition = definition
         self.name = definition.name
         self.kind = definition.kind
-        self.rows: dict[Key, Row] = {}
-        self._disposal = Disposal(self.rows)
+        self._rows: dict[Key, Row] = {}
+        self.newest = self._rows.get
+        self._disposal = Disposal(self._rows)
         self._staggering: Staggering | None = None
         self.size = 0
-        self.journals = Journals()
-        self.scans: ScanCache | None = None
-        self.scan_changes: list[ChangedRow] = []
-        self.changes_from = version
-        self.chains: dict[Key, Chain] = {}
+        self._journals = Journals()
+        self._scans: ScanCache | None = None
+        self._scan_changes: list[ChangedRow] = []
+        self._changes_from = version
+        self._chains: dict[Key, Chain] = {}
         self.changed_at = version
-        self.apply: Apply = compile_and_apply
-        self.credit = 0
-        self.has_gone = False
-        self.swept_floor = -1
+        self.apply = compile_and_apply
+        self._credit = 0
+        self._has_gone = False
+        self._swept_floor = -1
         self.dropped = False
         self.rebuilt_at = self.renamed_at = 0
-        self.deep: list[Key] = []
+        self._deep: list[Key] = []
         self.row_functions: Any = None
         self.retired: list[weakref.ref[Index]] = []
         self.touched: dict[Key, tuple[int, int]] = {}
@@ -191,22 +199,45 @@ class TableStore:
         self.costly_indexes: tuple[ComputedIndex, ...] = ()
 
     def __repr__(self) -> str:
-        return f"<table {self.name} ({self.kind.value}), {len(self.rows)} rows, changed at {self.changed_at}>"
+        return f"<table {self.name} ({self.kind.value}), {len(self._rows)} rows, changed at {self.changed_at}>"
 
-    # Readers
+    # Reads. `Storage` and `Shortcuts` describe them.
 
-    def row_at(self, key: Key, newest: Row | None, snapshot: int) -> Row | None:
-        """The row of `key` as `snapshot` sees it, where `newest` was read from `rows` before this call."""
-        return row_at(key, self.chains.get(key), newest, snapshot)
+    scan = table_scans.scan
+    export = table_scans.export
+    lookup = index_reads.lookup
+    seek = index_reads.seek
+    read_range = index_reads.read_range
+    search = inverted_scan.search
+    read_short = short_scan.read_short
+    read_group = short_scan.read_group
+    seek_short = short_scan.seek_short
+    count_short = short_scan.count_short
+    list_keys = short_scan.list_keys
+    cached_columns = scan_cache.columns
+    cached_integers = fixed_point.integers
+    cached = scan_cache.derived
 
-    def rows_at(self, snapshot: int) -> dict[Key, Row]:
-        """All rows as `snapshot` sees them, in a dictionary of the caller's own."""
-        rows = copy_of(self.rows)
-        if self.changed_at <= snapshot:
+    def get(self, key: Key, snapshot: int) -> Row | None:
+        row = self._rows.get(key)
+        return row_at(key, self._chains.get(key), row, snapshot) if key in self._chains else row
+
+    def get_many(self, keys: Collection[Key], snapshot: int = NEWEST) -> list[Any]:
+        try:  # one `itemgetter` call lets the processor overlap the cache misses
+            rows = [
+                *(itemgetter(*keys)(self._rows) if _FEW_KEYS < len(keys) <= LARGEST_BATCH else map(self.newest, keys))
+            ]
+        except KeyError:
+            rows = [*map(self.newest, keys)]
+        if self.changed_at <= snapshot or self._chains.keys().isdisjoint(keys):
             return rows
-        for key, chain in copy_of(self.chains).items():
-            if chain[0] > snapshot:
-                row = row_at(key, chain, None, snapshot)
+        return list(map(row_at, keys, map(self._chains.get, keys), rows, repeat(snapshot)))
+
+    def rows_at(self, snapshot: int = NEWEST, writes: Writes | None = None) -> Mapping[Key, Row]:
+        rows = copy_of(self._rows)
+        changed = self.changed_keys(snapshot)
+        for changes in (zip(changed, self.get_many(changed, snapshot), strict=True), (writes or {}).items()):
+            for key, row in changes:
                 if row is None:
                     rows.pop(key, None)
                 else:
@@ -214,9 +245,68 @@ class TableStore:
         return rows
 
     def changed_since(self, key: Key, snapshot: int) -> bool:
-        """Whether a commit after the open `snapshot` changed `key`."""
-        chain = self.chains.get(key)
+        chain = self._chains.get(key)
         return chain is not None and chain[0] > snapshot
+
+    def changed_keys(self, snapshot: int, among: Collection[Key] | None = None) -> list[Key]:
+        if self.changed_at <= snapshot:
+            return []
+        chains = self._chains
+        if (
+            isinstance(among, dict)
+            and len(chains) < len(among)
+            and among.keys().isdisjoint(self.changed_keys(snapshot))
+        ):
+            return []  # a long transaction asks for all its writes in each statement
+        keys = list(chains) if among is None else filter(chains.__contains__, among)
+        return [key for key in keys if chains[key][0] > snapshot]
+
+    def may_contain(self, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> bool:
+        newest = self._rows if index.is_primary else index._buckets
+        if newest and not newest.keys().isdisjoint(values):
+            return True
+        return self.changed_at > snapshot and not index._former_values().keys().isdisjoint(values)
+
+    def count(self) -> int:
+        return len(self._rows)
+
+    def distinct(self, index: Index, columns: int) -> int | None:
+        if columns == index.width:
+            return len(self._rows if index.is_primary else index._buckets)
+        return len(index._entries.hashed) if columns == index.split else None
+
+    def sample(self, size: int) -> list[Row]:
+        if (scans := self._scans) is not None and (kept := scans.lists.get(ROWS)) and kept[1]:
+            return kept[1][:: max(1, len(kept[1]) // size)]
+        rows, half = self._rows.values(), size // 2
+        first = list(islice(itertools.chain(rows), half))  # `chain` creates the iterator inside the atomic call
+        return first if len(first) < half else first + last_of(rows, half)
+
+    def version_count(self) -> int:
+        return len(self._chains)
+
+    def row_code(self, store: str, key: str) -> str:
+        return f"{store}._rows.get({key})"
+
+    def taken_code(self, index: str, value: str, key: str) -> str:
+        return f"{index}._buckets.get({value}, {key}) != {key}"
+
+    def lookup_code(self, index: str, value: str, several: list[str]) -> list[str]:
+        return [
+            f"key = {index}._buckets.get({value})",
+            "if type(key) is dict:",
+            "    keys = [*key]",
+            *indented(several),
+        ]
+
+    def has_cached_rows(self) -> bool:
+        return (scans := self._scans) is not None and scans.version == self.changed_at and ROWS in scans.lists
+
+    def cache_size(self) -> int:
+        return 0 if (scans := self._scans) is None else scans.size()
+
+    def drop_caches(self) -> None:
+        self._scans = None
 
     # Commits, under the commit lock
 
@@ -233,11 +323,16 @@ class TableStore:
         indexes = self.secondary_indexes()
         return indexes if self.primary is None else (*indexes, self.primary)
 
-    def load(self, rows: dict[Key, Row]) -> None:
-        """Set the rows of a table that no reader knows yet. The caller builds the secondary indexes."""
-        self.adopt_rows(rows, self.size_of_rows(rows.values()))
-        if self.primary is not None:
-            self.primary.rebuild()
+    def load(self, rows: Mapping[Key, Row]) -> None:
+        self._adopt_rows(rows if isinstance(rows, dict) else dict(rows), self.size_of_rows(rows.values()))
+
+    def build_rows(self, source: Source, conversion: Conversion) -> Build:
+        return TableBuild(source, conversion, self.size_of)
+
+    def build_index(
+        self, index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
+    ) -> Build:
+        return (InvertedBuild if index.is_inverted else IndexBuild)(source, index, duplicate, may_fail=may_fail)
 
     def unpack(self, batch: bytes) -> tuple[Iterable[Key], list[Row]]:
         """Return the keys and rows of a batch that is stored by column. Invalid data raises ProtocolError."""
@@ -248,9 +343,10 @@ class TableStore:
             raise ProtocolError(f"a batch of rows lacks the row ids of table {self.name}")
         return keys, rows
 
-    def adopt_rows(self, rows: dict[Key, Row], size: int, disposal: Disposal | None = None) -> None:
-        """Like `load`, but the caller also builds the primary index. `disposal` is that of the rows' other owner."""
-        self.rows, self.size, self._disposal = rows, size, disposal or Disposal(rows)
+    def _adopt_rows(self, rows: dict[Key, Row], size: int, disposal: Disposal | None = None) -> None:
+        """Replace the rows. `disposal` is that of the rows' other owner."""
+        self._rows, self.size, self._disposal = rows, size, disposal or Disposal(rows)
+        self.newest = rows.get
 
     def arm_disposals(self) -> None:
         """Let the rows and indexes be freed gradually if they have grown large. DDL calls this before it drops them."""
@@ -266,44 +362,45 @@ class TableStore:
 
         No commit may change the table during the call.
         """
-        count, size = len(self.rows), self.size
+        count, size = len(self._rows), self.size
         if count and not size:
-            sample = list(islice(self.rows.values(), _SAMPLED_ROWS))
+            sample = list(islice(self._rows.values(), _SAMPLED_ROWS))
             size = sum(ROW_BYTES + sum(map(getsizeof, row)) for row in sample) * count // len(sample)
         indexes = filter(None, (self.primary, *self.indexes.values()))
         return {index.disposal: index.size() for index in indexes} | {self._disposal: size}
 
-    def new_journal(self) -> Journal:
+    def _new_journal(self) -> Journal:
         """Record the changes of all later commits, for as long as the result is referenced."""
         self.apply = compile_and_apply
-        return self.journals.new(self.rows)
+        return self._journals.new(self._rows)
 
     def apply_again(self, version: int, writes: Mapping[Key, Row | None]) -> None:
         """Finish an `apply` that was interrupted at an unknown point: what it did is recognised by its links."""
         forget(self, version)
-        self.journals.note(writes)
+        self._has_gone = True
+        self._journals.note(writes)
         for key, row in writes.items():
-            chain = self.chains.get(key)
+            chain = self._chains.get(key)
             if chain is None or chain[0] != version:
-                chain = self.chains[key] = longer(chain, version, self.rows.get(key))
+                chain = self._chains[key] = longer(chain, version, self._rows.get(key))
             if row is None:
-                self.rows.pop(key, None)
+                self._rows.pop(key, None)
             else:
-                self.rows[key] = row
-        self.size = self.size_of_rows(self.rows.values())
+                self._rows[key] = row
+        self.size = self.size_of_rows(self._rows.values())
         if self.primary is not None:
             self.primary.rebuild()
         for index in self.secondary_indexes():
             for key in writes:
-                before = row_before(key, self.chains[key])
+                before = row_before(key, self._chains[key])
                 if before is not None:
                     index.note_gone(index.value_of(before), key, version)
             index.rebuild()
 
     def apply_many(self, version: int, writes: Mapping[Key, Any], changes_indexes: Callable[..., bool]) -> int:
         """Apply the deletions, updates and inserts among `writes` as one batch each."""
-        rows = self.rows
-        self.has_gone = True
+        rows = self._rows
+        self._has_gone = True
         growth = 0
         if not all(writes.values()):  # a deletion, or a row without columns
             deleted = self._delete_many(version, [key for key, row in writes.items() if row is None])
@@ -333,28 +430,21 @@ class TableStore:
 
     def note_growth(self) -> None:
         """Adapt the pools to the table's size, and keep its dicts from growing in one commit. Some commits call it."""
-        self.sharing.note_size(len(self.rows))
-        if len(self.rows) >= LARGE_KEYS:
-            dicts: list[dict[Key, Any]] = [self.chains, self.touched]
+        self.sharing.note_size(len(self._rows))
+        if len(self._rows) >= LARGE_KEYS:
+            dicts: list[dict[Key, Any]] = [self._chains, self.touched]
             dicts += [] if self.distributed is None else [self.distributed.by_key]
             self._staggering = self._staggering or Staggering()
-            self._staggering.advance(dicts + [index.entries.hashed for index in self._all_indexes()])
-
-    def _rows_of(self, keys: list[Key]) -> list[Any]:
-        """Return the row of each key, or None. One `itemgetter` call lets the processor overlap the cache misses."""
-        try:
-            return list(itemgetter(*keys)(self.rows)) if len(keys) > 1 else [self.rows[keys[0]]]
-        except KeyError:
-            return list(map(self.rows.get, keys))
+            self._staggering.advance(dicts + [index._entries.hashed for index in self._all_indexes()])
 
     def _delete_many(self, version: int, all_keys: list[Key]) -> list[Row]:
         """Delete the rows that exist, and return them."""
-        rows = self.rows
+        rows = self._rows
         deleted: list[Key] = []
         all_former: list[Row] = []
         for at in range(0, len(all_keys), CACHED_ROWS):
             keys = all_keys[at : at + CACHED_ROWS]
-            former = self._rows_of(keys)
+            former = self.get_many(keys)
             preimage = dict(compress(zip(keys, former, strict=True), map(is_not, former, repeat(None))))
             self._lengthen_chains(version, preimage, preimage)
             all_former.extend(map(rows.pop, preimage))
@@ -367,13 +457,13 @@ class TableStore:
         self, version: int, writes: Mapping[Key, Any], changes_indexes: Callable[..., bool]
     ) -> dict[Key, Any]:
         """Replace the rows that exist, and return the other writes."""
-        rows, indexes = self.rows, self.secondary_indexes()
+        rows, indexes = self._rows, self.secondary_indexes()
         moves: list[Moves] = [([], [], []) for _ in indexes]
         inserted: dict[Key, Any] = {}
         all_keys, all_rows = iter(writes), iter(writes.values())
         while keys := list(islice(all_keys, CACHED_ROWS)):
             new = list(islice(all_rows, CACHED_ROWS))
-            former = self._rows_of(keys)
+            former = self.get_many(keys)
             if not all(former):
                 exists = [row is not None for row in former]
                 inserted.update(compress(zip(keys, new, strict=True), map(not_, exists)))
@@ -395,66 +485,63 @@ class TableStore:
     def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
         """Store a preimage of many keys: those that share a chain, or have none, go on to share one."""
         link: Chain = (version, preimage, None, _LINK_DEPTH)
-        if not self.chains:
-            self.chains = dict.fromkeys(keys, link)
+        if not self._chains:
+            self._chains = dict.fromkeys(keys, link)
             return
-        if self.chains.keys().isdisjoint(keys):
-            self.chains.update(dict.fromkeys(keys, link))
+        if self._chains.keys().isdisjoint(keys):
+            self._chains.update(dict.fromkeys(keys, link))
             return
-        chains = list(map(self.chains.get, keys))
+        chains = list(map(self._chains.get, keys))
         made, deep = {}, set()
         for identity, chain in dict(zip(map(id, chains), chains, strict=True)).items():
             new = made[identity] = longer(chain, version, preimage)
             if new[3] >= THIN_AT_DEPTH and wants_thinning(new):
                 deep.add(identity)
-        self.chains.update(zip(keys, map(made.__getitem__, map(id, chains)), strict=True))
+        self._chains.update(zip(keys, map(made.__getitem__, map(id, chains)), strict=True))
         if deep:
-            self.deep += [key for key, chain in zip(keys, chains, strict=True) if id(chain) in deep]
+            self._deep += [key for key, chain in zip(keys, chains, strict=True) if id(chain) in deep]
 
     # Pruning, under the commit lock
 
     def prune(self, floor: int | None) -> bool:
-        """Drop what no snapshot from `floor` on needs (None: none is open); whether nothing is left to prune.
-
-        A full sweep costs as much as there is; it is paid for by changes and by ends of snapshots, in `credit`.
-        """
-        if floor is None or floor >= self.changed_at:
-            self.forget_versions()
-            return True
-        self.credit += 8
-        if floor > self.swept_floor and self.credit >= len(self.chains):
-            self._sweep(floor)
-        return False
-
-    def forget_versions(self) -> None:
-        """Drop all old row versions and index values, which no snapshot needs."""
-        self.chains = {}
-        self.credit = 0
-        for index in self.secondary_indexes() if self.retired else self.indexes.values():
-            if index.gone:
-                index.gone = {}
-        self.has_gone = False
+        """A sweep visits all chains, so it waits until enough commits and calls have added to `_credit`."""
+        if floor is not None and floor < self.changed_at:
+            self._credit += 8
+            if floor > self._swept_floor and self._credit >= len(self._chains):
+                self._sweep(floor)
+            return False
+        self._chains = {}
+        self._credit = 0
+        if self._has_gone:
+            for index in self.secondary_indexes() if self.retired else self.indexes.values():
+                if index._gone:
+                    index._gone = {}
+            self._has_gone = False
+        return True
 
     def _sweep(self, floor: int) -> None:
-        kept: dict[Key, Chain] = {}  # index scans rely on `chains` never shrinking while a snapshot is open
-        for key, chain in self.chains.items():
+        kept: dict[Key, Chain] = {}  # index scans rely on `_chains` never shrinking while a snapshot is open
+        for key, chain in self._chains.items():
             shorter = trimmed(chain, floor)
             if shorter is not None:
                 kept[key] = shorter if shorter[3] < chain[3] else chain
-        self.chains = kept
+        self._chains = kept
         for index in self.secondary_indexes():
             index.forget_gone(floor)
-        self.swept_floor = floor
-        self.credit = 0
+        self._swept_floor = floor
+        self._credit = 0
 
-    def thin(self, open_snapshots: Callable[[], list[int] | None]) -> None:
-        """Shorten the chains that grew deep under a long reader; call it after the version was published."""
-        keys, self.deep = self.deep, []
+    def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
+        """Shorten the chains that grew deep under a long reader."""
+        self._credit += count
+        if not self._deep:
+            return
+        keys, self._deep = self._deep, []
         snapshots = open_snapshots()
         if snapshots is None:
             return
         # Many keys may share a chain.
-        chains = self.chains
+        chains = self._chains
         known: dict[int, Any] = {}
         for key in keys:
             if key not in chains:
@@ -484,7 +571,7 @@ class TableStore:
         self.retired = list(map(weakref.ref, [*retired, *dropped]))
         self.indexes = dict(indexes)
         self.apply = compile_and_apply
-        self.has_gone = self.has_gone or any(index.gone for index in indexes.values())
+        self._has_gone = self._has_gone or any(index._gone for index in indexes.values())
         self.unique_indexes = tuple(index for index in indexes.values() if index.unique)
         self.checked_indexes = tuple(index for index in indexes.values() if index.unique or index.is_computed)
         computed = [index for index in indexes.values() if isinstance(index, ComputedIndex)]
@@ -502,7 +589,7 @@ class TableStore:
 
     def check(self) -> None:
         """Raise InternalError if an index disagrees with the rows."""
-        if self.size != self.size_of_rows(self.rows.values()):
+        if self.size != self.size_of_rows(self._rows.values()):
             raise InternalError(f"the size of table {self.name} differs from the rows")
         for index in filter(None, (*self.indexes.values(), self.primary)):
             index.check()

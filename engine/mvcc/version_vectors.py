@@ -18,7 +18,7 @@ unknown one. A node that missed the pruning would restore deleted rows or report
 """
 
 from bisect import bisect_left
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from operator import itemgetter
 from typing import TYPE_CHECKING, Final, TypeAlias
 
@@ -204,12 +204,12 @@ class Dots:
         return [(block[counter], (origin, counter)) for origin, block in blocks for counter in sorted(block)]
 
     def forget_tombstones(
-        self, rows: Mapping[Key, Row], known_to_all: Mapping[int, int], among: Iterable[Key] | None = None
+        self, newest: Callable[[Key], Row | None], known_to_all: Mapping[int, int], among: Iterable[Key] | None = None
     ) -> int:
         """Drop the tombstones that `known_to_all` covers, optionally only among some keys. Return their number."""
         by_key = self.by_key
         keys = by_key if among is None else among
-        gone = [key for key in keys if key not in rows and key in by_key and covers(known_to_all, by_key[key])]
+        gone = [key for key in keys if newest(key) is None and key in by_key and covers(known_to_all, by_key[key])]
         for origin, counter in map(by_key.__getitem__, gone):
             self.floor[origin] = max(self.floor.get(origin, 0), counter)
         self.forget(gone)
@@ -226,7 +226,7 @@ def new_dots(origin: int, changes: "Iterable[tuple[TableStore, Mapping[Key, Row 
         counter = dots.vector.get(origin, 0)
         keyed: KeyDots = []
         for key, row in writes.items():
-            if row is None and key not in store.rows:
+            if row is None and key not in store._rows:
                 continue  # came and went within the transaction
             counter += 1
             keyed.append((key, (origin, counter)))

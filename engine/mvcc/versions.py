@@ -23,6 +23,9 @@ Preimage: TypeAlias = Row | dict[Key, Row] | dict[Key, Row | None] | None
 
 Chain: TypeAlias = tuple[int, Preimage, Any, int]
 
+ROWS: Final = -1
+"""In the place of a column's position: the rows themselves."""
+
 THIN_AT_DEPTH: Final = 32
 """A chain is thinned when its depth reaches a power of two from here on: a hot row under one long reader stays short."""
 

@@ -54,13 +54,13 @@ class ReplanningFunction:
 
     def _measured(self) -> list[tuple[Any, int, int]]:
         """Each table's rows, and between which counts the plan serves."""
-        counts = ((store, len(store.rows)) for store in self._stores)
+        counts = ((store, store.count()) for store in self._stores)
         return [(store, count // FACTOR - SOME_ROWS, count * FACTOR + SOME_ROWS) for store, count in counts]
 
     def __call__(self, txn: Any, parameters: tuple[Any, ...]) -> Any:
         """Run the statement."""
         for store, least, most in self._bounds:
-            if not least <= len(store.rows) <= most:
+            if not least <= store.count() <= most:
                 self._plan_again()
                 break
         return self._run(txn, parameters)

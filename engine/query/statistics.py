@@ -15,17 +15,13 @@ from __future__ import annotations
 
 from collections.abc import Container, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.inverted_index import COMPANION, InvertedIndex
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
-from exdbsql.engine.mvcc.scan_cache import kept_rows
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.filter_function import Unpredictable, compile_filters
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, Param, ParamList
@@ -61,7 +57,7 @@ class DatabaseStatistics:
 
     def row_count(self, name: str) -> int:
         """How many rows a table has now."""
-        return len(self.database.tables[name].rows)
+        return self.database.tables[name].count()
 
     def indexes(self, name: str) -> list[IndexDef]:
         """A table's indexes, including unique constraints and excluding the primary key."""
@@ -113,7 +109,8 @@ class DatabaseStatistics:
     def entries(self, name: str, index: str) -> float:
         """Estimate the distinct keys of an index. The estimate for a small table allows for growth."""
         store = self.database.tables[name]
-        return max(float(len(store.indexes[index].buckets)), 1.0 if len(store.rows) >= _FEW_ROWS else _FEW_ROWS / 10)
+        found = store.distinct(store.indexes[index], store.indexes[index].width) or 0
+        return max(float(found), 1.0 if store.count() >= _FEW_ROWS else _FEW_ROWS / 10)
 
     def matcher(self, rel: int) -> Matcher:
         """A matcher between the statement's expressions over a relation and index expressions."""
@@ -128,29 +125,24 @@ class DatabaseStatistics:
 
     def _count_distinct(self, name: str, position: int) -> float:
         store = self.database.tables[name]
-        if store.definition.key_positions == (position,):
-            return len(store.rows)
-        for index in store.indexes.values():
-            if index.positions == (position,):
-                return len(index.buckets)
         for index in filter(None, (store.primary, *store.indexes.values())):
-            if isinstance(index.entries, GroupedEntries) and index.positions[: index.split] == (position,):
-                return len(index.entries.groups)
+            if index.positions[:1] == (position,) and (found := store.distinct(index, 1)) is not None:
+                return found
         sample = self._sample(name)
         values = {row[position] for row in sample}
         if len(values) * 2 < len(sample):
             return len(values)  # it has shown what it has
-        return len(store.rows) * len(values) / max(1, len(sample))
+        return store.count() * len(values) / max(1, len(sample))
 
     def distinct_together(self, name: str, positions: Sequence[int]) -> float:
         """Estimate the distinct value combinations of several columns, allowing for growth of a small table."""
         store = self.database.tables[name]
         wanted = sorted(positions)
         if sorted(store.definition.key_positions) == wanted:
-            return max(1.0, len(store.rows), _FEW_ROWS)
-        exact = [len(i.buckets) for i in store.indexes.values() if sorted(i.positions) == wanted]
-        found = exact[0] if exact else max(self.distinct(name, i) for i in positions)
-        return max(float(found), 1.0 if len(store.rows) >= _FEW_ROWS else _FEW_ROWS / 10)
+            return max(1.0, store.count(), _FEW_ROWS)
+        exact = [store.distinct(i, i.width) for i in store.indexes.values() if sorted(i.positions) == wanted]
+        found = next(filter(None, exact), None) or max(self.distinct(name, i) for i in positions)
+        return max(float(found), 1.0 if store.count() >= _FEW_ROWS else _FEW_ROWS / 10)
 
     def share_of_range(self, scan: Scan, conditions: tuple[Expr, ...]) -> float:
         """The selectivity of bounds or a LIKE pattern on one column."""
@@ -249,24 +241,8 @@ class DatabaseStatistics:
     def _sample(self, name: str) -> list[Any]:
         found = self._samples.get(name)
         if found is None:
-            found = self._samples[name] = self._take_sample(name)
+            found = self._samples[name] = self.database.tables[name].sample(SAMPLE_ROWS)
         return found
-
-    def _take_sample(self, name: str) -> list[Any]:
-        """Some rows, in a few steps whatever the size of the table; other threads may commit meanwhile."""
-        store = self.database.tables[name]
-        rows = kept_rows(store)
-        if rows is not None:
-            return rows[:: max(1, len(rows) // SAMPLE_ROWS)]
-        half = SAMPLE_ROWS // 2
-        for _ in range(3):
-            try:
-                values = store.rows.values()
-                first = list(islice(values, half))
-                return first if len(first) < half else first + last_of(values, half)
-            except RuntimeError:  # the dictionary changed size under the iterator
-                continue
-        return []
 
 
 def _equal_column(condition: Expr, rel: int) -> int | None:

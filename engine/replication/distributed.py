@@ -18,12 +18,12 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from exdbsql.engine.log.redo import shipped_record, take_in
+from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
 from exdbsql.engine.replication import shipments
 from exdbsql.engine.replication.exchange_checks import check_constraints, reserve_replaced
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
-from exdbsql.engine.replication.garbage import Garbage
 from exdbsql.engine.replication.installation import Installation
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange, incoming_from_wire
@@ -369,7 +369,7 @@ class Exchange:
     def tombstones(self, table: str) -> int:
         """How many deleted rows of a table are remembered. Cheap."""
         store, dots = self._dots(table)
-        return len(dots.by_key) - len(store.rows)
+        return len(dots.by_key) - store.count()
 
     def forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> Steps[int]:
         """Drop the tombstones that the vectors of *all* members, this node's among them, cover; how many.
@@ -391,7 +391,7 @@ class Exchange:
         while blocks and not store.dropped and store.distributed is dots:
             origin, block = blocks.pop()
             if min(block) <= known[origin]:
-                count += dots.forget_tombstones(store.rows, known, block.values())
+                count += dots.forget_tombstones(store.newest, known, block.values())
             yield len(block)
         return count
 

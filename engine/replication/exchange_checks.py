@@ -8,8 +8,8 @@ visible, but commit validation, which reads the newest rows, no longer finds the
 """
 
 from collections import Counter
-from collections.abc import Mapping
-from itertools import repeat
+from collections.abc import Callable, Iterable, Mapping
+from itertools import filterfalse, repeat
 
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
@@ -56,7 +56,11 @@ def _check_index(pending: PreparedExchange, index: Index, writes: Writes) -> Ste
                 holder = reserved.values.get(claim)
                 if holder is not None and holder is not pending:
                     raise constraints.pending_conflict(store, constraints.index_value_text(index, value))
-                if holder is pending or claim in claims or not all(map(writes.__contains__, index.keys(value))):
+                if (
+                    holder is pending
+                    or claim in claims
+                    or not all(map(writes.__contains__, store.lookup(index, (value,))))
+                ):
                     raise constraints.unique_violation(store, index, value)
                 claims[claim] = None
             reserved.take(pending, (), claims)
@@ -71,21 +75,21 @@ def _check_reference(pending: PreparedExchange, reference: Reference, children: 
         for key in filter(parent.reserved.relied.__contains__, keys):
             if parent.reserved.is_relied_on(key, pending):
                 raise constraints.pending_conflict(parent, constraints.key_text(parent, key))
-        made.update(dict.fromkeys(map(reference.parent_value, _rows(parents, keys))))
+        made.update(dict.fromkeys(map(reference.parent_value, _rows(parents.get, keys))))
         yield pending.advance(len(keys))
     gone: dict[Value, None] = {}
     for keys in pieces(parents):
-        values = map(reference.parent_value, _rows(parent.rows, keys))
+        values = map(reference.parent_value, _rows(parent.newest, keys))
         gone.update((value, None) for value in values if value not in made and not reference.is_null(value))
         yield len(keys)
     # Under NOT VALID, rows without a parent may exist, but their number must not grow.
     tolerated: Counter[Value] = Counter()
     for keys in pieces(() if reference.key.is_valid else children):
-        tolerated.update(map(read, _rows(child.rows, keys)))
+        tolerated.update(map(read, _rows(child.newest, keys)))
         yield len(keys)
     for keys in pieces(children):
         relied = []
-        for value, count in Counter(map(read, _rows(children, keys))).items():
+        for value, count in Counter(map(read, _rows(children.get, keys))).items():
             if value in made or reference.is_null(value):
                 continue
             found = [key for key in reference.parent_keys(value) if key not in parents]
@@ -116,9 +120,10 @@ def _check_unreferenced(reference: Reference, children: Writes, gone: Mapping[Va
                 raise reference.remaining_child(value)
             yield 1 + len(found)
         return
-    rows = reference.child.rows
-    for keys in pieces(list(rows)):
-        for value in map(reference.child_value, _rows(rows, [key for key in keys if key not in children])):
+    for keys in pieces(list(reference.child.rows_at())):
+        for value in map(
+            reference.child_value, _rows(reference.child.newest, filterfalse(children.__contains__, keys))
+        ):
             if value in gone:
                 raise reference.remaining_child(value)
         yield len(keys)
@@ -128,8 +133,8 @@ def reserve_replaced(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps
     """Reserve the unique values and the parents of the rows that a large exchange replaces."""
     for store, writes in pending.changes() if pending.is_large else ():
         references = links.outgoing.get(store, ())
-        for keys in pieces(writes if store.rows and (references or store.unique_indexes) else ()):
-            rows = _rows(store.rows, keys)
+        for keys in pieces(writes if store.count() and (references or store.unique_indexes) else ()):
+            rows = _rows(store.newest, keys)
             reserved = pending.reservations_in(store)
             claims = constraints.claimed_values(store, rows)
             reserved.take(pending, (), [claim for claim in claims if claim not in reserved.values])
@@ -140,5 +145,5 @@ def reserve_replaced(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps
             yield len(keys)
 
 
-def _rows(rows: Writes, keys: list[Key]) -> list[Row]:
-    return list(filter(None, map(rows.get, keys)))
+def _rows(get: Callable[[Key], Row | None], keys: Iterable[Key]) -> list[Row]:
+    return list(filter(None, map(get, keys)))

@@ -13,10 +13,9 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.log.redo import take_in
-from exdbsql.engine.mvcc.scan_cache import forget
+from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.replication.garbage import Garbage
 from exdbsql.engine.replication.pieces import pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.schema.base.shipment import Phase, Progress
@@ -65,7 +64,7 @@ class Installation:
 
     def _run(self) -> Steps[None]:
         for one in self._tables:
-            scale = min(_MAX_SCALE, (len(one.store.rows) + len(one.writes)) // _ROWS_PER_SCALE)
+            scale = min(_MAX_SCALE, (one.store.count() + len(one.writes)) // _ROWS_PER_SCALE)
             scale = 1 + scale // (1 + 3 * len(one.store.indexes))  # an index entry costs about three rows
             for keys, rows in zip(pieces(one.writes, scale), pieces(one.writes.values(), scale), strict=True):
                 self._apply(one, dict(zip(keys, rows, strict=True)))
@@ -101,7 +100,6 @@ class Installation:
             take_in(one.store.distributed, one.vector, one.floor, ())
             self.garbage[one.store].seal(one.writes, one.dots)
             if one.writes:
-                forget(one.store, self._version)
                 database.unpruned[one.store] = None
             if database.is_debug:
                 one.store.check()

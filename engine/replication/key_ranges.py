@@ -5,15 +5,16 @@ A range is half-open, and None is no bound. The key of a table without a primary
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from sys import maxsize
+from itertools import islice
 from time import sleep
 from typing import Any, Final, NamedTuple, TypeVar
 
-from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, covers
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.txn.index_scan import scan
+from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.stored_names import bare_name
@@ -21,7 +22,6 @@ from exdbsql.schema.errors import ConflictError
 
 T = TypeVar("T")
 
-_SAMPLE_BATCH: Final = 20_000
 _POLL_S: Final = 0.01
 
 
@@ -60,36 +60,31 @@ class KeyRanges:
 
     def sample_keys(self, step: int) -> list[Key]:
         """Every `step`th key, in order. Commits may run meanwhile."""
-        primary = self._store.primary
-        if primary is None:
-            return sorted(key for key in list(self._store.rows) if type(key) is int)[step::step]
-        samples: list[Key] = []
-        near: Bound = None
-        ahead = step
-        while True:
-            keys, near = self._locked(partial(primary.key_batch, near, None, False, _SAMPLE_BATCH))
-            samples += keys[ahead::step]
-            ahead = ahead - len(keys) if ahead >= len(keys) else (ahead - len(keys)) % step
-            if near is None:
-                return samples
+        store = self._store
+        if store.primary is None:
+            return sorted(key for key in store.rows_at() if type(key) is int)[step::step]
+        reader = self._locked(partial(self._database.begin, read_only=True))
+        try:
+            return list(map(store.primary.value_of, islice(reader.range(store), step, None, step)))
+        finally:
+            reader.end()
 
     def read_range(self, low: Any, high: Any) -> RangeRows:
         """The newest committed rows of a range."""
-        store, primary = self._store, self._store.primary
-        if primary is not None:
-            start, stop = primary.order.bounds(low, high, True, False)
-            return self._locked(lambda: _rows_of(store, primary.key_batch(start, stop, False, maxsize)[0]))
+        store = self._store
+        if store.primary is not None:
+            index, (start, stop) = store.primary, store.primary.order.bounds(low, high, True, False)
+            return self._locked(lambda: _with_dots(store, scan(NEWEST_READS, index, start, stop, False, True)))
 
         def with_changed_rows() -> RangeRows:
-            found.update(dict.fromkeys(_ids_between(store.chains, low, high)))
-            return _rows_of(store, list(filter(store.rows.__contains__, found)))
+            found.update(dict.fromkeys(_ids_between(store.changed_keys(reader.snapshot), low, high)))
+            return _with_dots(store, zip(found, store.get_many(found), strict=True))
 
-        # While a snapshot is open, `chains` lists the rows that the search without the lock may miss.
+        # The snapshot makes the store record the rows that the search without the lock may miss.
         reader = self._database.begin(read_only=True)
         try:
-            is_dense = low is not None and high is not None and high - low <= len(store.rows)
-            ids = range(low, high) if is_dense else _ids_between(list(store.rows), low, high)
-            found = dict.fromkeys(filter(store.rows.__contains__, ids))
+            is_dense = low is not None and high is not None and high - low <= store.count()
+            found = dict.fromkeys(range(low, high) if is_dense else _ids_between(store.rows_at(), low, high))
             return self._locked(with_changed_rows)
         finally:
             reader.end()
@@ -109,8 +104,9 @@ def _ids_between(ids: Iterable[Any], low: int | None, high: int | None) -> list[
     return [key for key in ids if (first <= key < end if type(key) is int else low is None)]
 
 
-def _rows_of(store: TableStore, keys: list[Key]) -> RangeRows:
-    rows, dots = list(map(store.rows.__getitem__, keys)), store.distributed
+def _with_dots(store: TableStore, items: Iterable[tuple[Key, Row | None]]) -> RangeRows:
+    found = {key: row for key, row in items if row is not None}
+    keys, rows, dots = list(found), list(found.values()), store.distributed
     if dots is None:
         return RangeRows(keys, rows, (), {})
     return RangeRows(keys, rows, list(map(dots.by_key.__getitem__, keys)), dict(dots.vector))

@@ -225,7 +225,7 @@ def _publish_rows(database: "EngineState", arrived: _Arrived, committed: Iterabl
     changes = _node_local_writes(database, committed)
     for store in database.tables.values():
         if store.kind is TableKind.REPLICATED:
-            writes = _difference(store.rows, arrived.rows.get(store.definition.id, {}))
+            writes = _difference(store.rows_at(), arrived.rows.get(store.definition.id, {}))
             if writes:
                 changes.append((store, writes))
     database.publish(changes, arrived.position)
@@ -330,6 +330,6 @@ def _install_history(database: "EngineState", memory: list[tuple[int, int, int, 
     for position, origin, table_id, keys in memory:
         store = database.tables_by_id[table_id]
         if store.key_of is not None:  # the objects of the rows replace the decoded keys
-            keys = [key if (row := store.rows.get(key)) is None else store.key_of(row) for key in keys]
+            keys = [key if (row := store.newest(key)) is None else store.key_of(row) for key in keys]
         store.touched.update(dict.fromkeys(keys, (position, origin)))
         database.certification.note(position, origin, store, keys)

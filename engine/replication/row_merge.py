@@ -142,7 +142,7 @@ class RowMerge:
     def _settle(self, key: Key, row: Row | None) -> bool:
         """Resolve a conflict, or return False if the user has to choose a side."""
         incoming = self._incoming
-        kept = incoming.writes[key] if key in incoming.writes else self._store.rows.get(key)
+        kept = incoming.writes[key] if key in incoming.writes else self._store.newest(key)
         if self._keep is None and not (kept is None and row is None):
             return False
         if self._keep == KEEP_SOURCE and not is_identical(kept, row):

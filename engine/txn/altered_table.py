@@ -83,7 +83,7 @@ class AlteredTable:
 
     def keep(self, rows: dict[Key, Row]) -> Rows:
         """Set `source` to converted rows, and return them."""
-        self.source, self._disposal = rows, Disposal(rows, len(self.origin.rows))
+        self.source, self._disposal = rows, Disposal(rows, self.origin.count())
         return rows
 
     def rows_by_new_key(self) -> dict[Key, Row]:
@@ -99,8 +99,8 @@ class AlteredTable:
     @in_own_context
     def fill(self, rows: dict[Key, Row]) -> None:
         """Give the private table these rows."""
-        store, size_of = self.store, self.store.size_of
-        store.adopt_rows(rows, 0 if size_of is None else sum(map(size_of, rows.values())))
+        store = self.store
+        store.load(rows)
         for index in filter(None, (store.primary, *store.indexes.values())):
             Builder().fill_index(index, None, None, may_fail=False)
         self.is_filled = True

@@ -237,7 +237,7 @@ def _index_violation(
     check = constraints.newest_violation if history.rules is None else history.rules.violation
     violation = check(store, writes, store.checked_indexes)
     # The origin of DDL has checked neither the newest rows nor the deferred constraints.
-    if violation is None or not store.functional_indexes or (has_ddl and (store.rows or store.deferrable_keys)):
+    if violation is None or not store.functional_indexes or (has_ddl and (store.count() or store.deferrable_keys)):
         return violation
     accepted = [
         index

@@ -109,10 +109,10 @@ class Claims:
             inputs: value
             for key, value in keys.claimed.get(index.name, {}).items()
             if not index.is_null(value)
-            and (inputs := _inputs(index, writes.get(key))) != _inputs(index, store.rows.get(key))
+            and (inputs := _inputs(index, writes.get(key))) != _inputs(index, store.newest(key))
         }
         # A row with the same inputs as a written row counts as having that row's key.
-        others = (own.get(_inputs(index, store.rows.get(key)), value) for key, value in concurrent.items())
+        others = (own.get(_inputs(index, store.newest(key)), value) for key, value in concurrent.items())
         distinct = dict.fromkeys(own.values())
         if not isinstance(index, ExclusionIndex):
             return next((constraints.unique_violation(store, index, one) for one in others if one in distinct), None)

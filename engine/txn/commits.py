@@ -199,11 +199,8 @@ def check_references(
 
 def check_first_committer(store: TableStore, writes: Mapping[Key, Row | None], snapshot: int) -> None:
     """Raise ConflictError if another commit after `snapshot` changed one of the keys."""
-    if not store.chains:
-        return
-    for key in writes:
-        if store.changed_since(key, snapshot):
-            raise constraints.write_conflict(store, key, store.winner_of(key))
+    if changed := store.changed_keys(snapshot, writes):
+        raise constraints.write_conflict(store, changed[0], store.winner_of(changed[0]))
 
 
 def changes_of(transaction: Transaction) -> Changes:

@@ -12,11 +12,10 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.keys import same
+from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import exclusions
-from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.table import IndexColumn
@@ -221,13 +220,13 @@ def _are_new(index: Index, values: list[Any]) -> bool:
     """Whether values of own rows are distinct, and no committed row has one of them."""
     if index.is_computed:
         values = list(filter(index.holds, values))
-    return len(set(values)) == len(values) and index.buckets.keys().isdisjoint(values)
+    return len(set(values)) == len(values) and not index.store.may_contain(index, values)
 
 
-def _are_kept(store: TableStore, index: Index, keys: Iterable[Key], values: list[Any]) -> bool:
+def _are_kept(store: TableStore, index: Index, keys: Collection[Key], values: list[Any]) -> bool:
     """Whether the committed rows of these keys have the same values: then nothing changes in the index."""
-    former = list(map(store.rows.get, keys))
-    return all(former) and list(map(index.value_of, former)) == values  # type: ignore[arg-type]  # no None among them
+    former = store.get_many(keys)
+    return all(former) and list(map(index.value_of, former)) == values
 
 
 def _seen_elsewhere(overlay: Overlay, index: Index, value: Any, key: Key, snapshot: int) -> bool:
@@ -235,16 +234,7 @@ def _seen_elsewhere(overlay: Overlay, index: Index, value: Any, key: Key, snapsh
     own = [other for other in overlay.own_keys(index, value) if other != key]
     if exclusions.had_value(index, key, value):
         return not all(exclusions.had_value(index, other, value) for other in own)
-    if own:
-        return True
-    candidates = index.keys(value)
-    candidates += index.gone_keys(value)
-    for other in candidates:
-        if other != key and other not in overlay.writes:
-            row = store.row_at(other, store.rows.get(other), snapshot)
-            if row is not None and same(index.value_of(row), value):
-                return True
-    return False
+    return bool(own) or any(other not in overlay.writes for other in store.lookup(index, (value,), snapshot))
 
 
 def newest_violation(
@@ -280,7 +270,7 @@ def index_violation(store: TableStore, index: Index, writes: Mapping[Key, Row | 
             value = index.verify(row)
             if not index.unique or index.is_null(value):
                 continue
-            if value in claimed or any(other not in writes for other in index.keys(value)):
+            if value in claimed or any(other not in writes for other in store.lookup(index, (value,))):
                 is_old = all(exclusions.had_value(index, one, value) for one in (key, claimed.get(value, key)))
                 if not is_old:
                     return unique_violation(store, index, value)
@@ -299,10 +289,10 @@ def check_still_unique(overlay: Overlay, deferred: Collection[str]) -> None:
 def may_collide(overlay: Overlay, snapshot: int) -> bool:
     """A quick test of many writes against few commits, without which a long loop would take quadratic time."""
     store = overlay.store
-    if store.costly_indexes or len(overlay.writes) <= max(_MANY_WRITES, len(store.chains)):
+    if store.costly_indexes or len(overlay.writes) <= max(_MANY_WRITES, store.version_count()):
         return True
-    changed = [key for key in list(store.chains) if store.changed_since(key, snapshot)]
-    rows = [*filter(None, map(store.rows.get, changed))]
+    changed = store.changed_keys(snapshot)
+    rows = [*filter(None, map(store.newest, changed))]
     values = ((index, index.value_of(row)) for index in store.unique_indexes for row in rows)
     return (
         not overlay.writes.keys().isdisjoint(changed)

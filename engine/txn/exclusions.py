@@ -1,21 +1,17 @@
 """Searches for the rows that violate an EXCLUDE constraint. :mod:`.constraints` calls them at each check of R1.
-`overlapping_keys` serves queries from the same index.
 
 A statement finds committed rows through the newest index entries. It therefore misses a row of its snapshot that has
 since been deleted or moved. That is harmless, because the commit is checked against the newest rows of a changed table.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
-from sys import maxsize
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex, SearchedEntries
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.keys import canonical
+from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.overlay import Overlay
-from exdbsql.schema.values.spans import ConflictSet, span_of_point
-from exdbsql.schema.values.typed_value import TypedValue
+from exdbsql.schema.values.spans import ConflictSet
 
 Clash = tuple[Any, Any]
 """The index value of a written row, and that of another row which conflicts with it."""
@@ -29,10 +25,9 @@ def had_value(index: Index, key: Key, value: Any) -> bool:
 
     Rows that were accepted under other outside data may conflict. An update that keeps their values is allowed.
     """
-    if not index.is_functional:
+    if not index.is_functional or index.is_null(value) or index.store.newest(key) is None:
         return False
-    bucket = index.buckets.get(value)
-    return key in bucket if type(bucket) is dict else bool(bucket == key)
+    return key in index.store.lookup(index, (value,))
 
 
 def seen_conflict(
@@ -56,7 +51,7 @@ def _committed_conflict(
             continue
         if not store.changed_since(other, snapshot):
             return other_value, other
-        row = store.row_at(other, store.rows.get(other), snapshot)
+        row = store.get(other, snapshot)
         if row is not None and index.conflict(value, former := index.value_of(row)):
             return former, other
     return None
@@ -85,10 +80,10 @@ def statement_clash(index: ExclusionIndex, overlay: Overlay, written: Mapping[Ke
 
 def newest_clash(index: ExclusionIndex, writes: Mapping[Key, Row | None]) -> Clash | None:
     """Compare written rows with each other and with the newest rows. The caller holds the commit lock."""
-    rows, values, kept = index.store.rows, [], set()
+    values, kept = [], set()
     for key, row in writes.items():
         if row is not None:
-            value, old = index.verify(row), rows.get(key)
+            value, old = index.verify(row), index.store.newest(key)
             if old is not None and index.value_of(old) == value:
                 kept.add(key)
             else:
@@ -122,28 +117,3 @@ def reserved_conflict(index: ExclusionIndex, values: Iterable[Any], holder: obje
             reserved.add(value)
     found = (other for value in values if value is not OUTSIDE for other in reserved.conflicting(value))
     return next(found, OUTSIDE)
-
-
-def overlapping_keys(
-    index: ExclusionIndex, conditions: Sequence[tuple[int, Any]], snapshot: int, overlay: Overlay | None, most: int
-) -> list[Key] | None:
-    """Return keys that include those of all visible matches of a query, or None if it must scan the table."""
-    comparison, operands = index.comparison, {at: canonical(search.term) for at, search in conditions}
-    operand = operands[comparison.leading or 0]
-    if hasattr(operand, "span"):
-        span = operand.span()
-    else:
-        span = None if isinstance(operand, TypedValue) else span_of_point(operand)
-    if span is None:  # every range contains the empty one
-        return None
-    groups = [comparison.group_of(operands)] if all(at in operands for at in comparison.equal) else None
-    entries = index.entries
-    assert isinstance(entries, SearchedEntries)
-    keys = entries.overlapping(groups, span, most)
-    if keys is not None and overlay is not None:
-        is_small = len(overlay.writes) <= _MANY
-        keys += overlay.writes if is_small else overlay.entries(index).overlapping(groups, span, maxsize)
-    if keys is not None and index.store.changed_at > snapshot:
-        gone = index.former_values()
-        keys += [key for value in list(gone) for key in list(gone[value])]
-    return keys

@@ -16,10 +16,10 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from exdbsql.engine.mvcc.overlay import ABSENT, Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
-from exdbsql.engine.txn.overlay import ABSENT, Overlay
 from exdbsql.engine.txn.waivers import is_enforced, waive, waivers_of
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.access import ObjectKey
@@ -111,7 +111,7 @@ def rows_to_check(transaction: "Transaction", reference: Reference, overlay: Ove
     kept: set[Key] = set()
     new_keys = _new_keys(store, transaction.placed_moves)
     for key, _ in written:
-        old = store.row_at(key, store.rows.get(key), transaction.snapshot)
+        old = store.get(key, transaction.snapshot)
         new_key = new_keys.get(key, key)
         new = overlay.writes.get(new_key)
         if old is not None and new is not None and read(old) == read(new):
@@ -131,7 +131,7 @@ def changed_rows(
             continue
         known = seen.setdefault(overlay, set())
         if previous is ABSENT and not known:
-            rows = list(map(store.rows.get, keys))
+            rows = store.get_many(keys)
             if store.changed_at <= transaction.snapshot:
                 known.update(keys)
                 found[overlay] = {key: row for key, row in zip(keys, rows, strict=True) if row} if any(rows) else {}
@@ -142,7 +142,7 @@ def changed_rows(
             known.add(key)
             row = previous
             if previous is ABSENT:
-                row = store.row_at(key, store.rows.get(key), transaction.snapshot)
+                row = store.get(key, transaction.snapshot)
             if row is not None:
                 found.setdefault(overlay, {})[key] = row
     return found
@@ -304,7 +304,7 @@ def check_all(transaction: "Transaction", references: Iterable[Reference]) -> No
         parent = transaction.by_table.get(reference.parent)
         if parent is not None:
             store = reference.parent
-            olds = (store.row_at(key, store.rows.get(key), transaction.snapshot) for key in parent.writes)
+            olds = (store.get(key, transaction.snapshot) for key in parent.writes)
             values = {reference.parent_value(row): None for row in olds if row is not None}
             check_children(
                 transaction, reference, {v: None for v in values if not (reference.is_null(v) or v in waived)}

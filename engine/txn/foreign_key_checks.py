@@ -119,13 +119,13 @@ def _violation(
         value = read(row)
         if reference.is_null(value) or value in made:
             continue
-        before = reference.child.rows.get(key)
+        before = reference.child.newest(key)
         if before is None or value in gone or read(before) != value:
             wanted[value] = None
     missing = [v for v in wanted if v in gone or not any(key not in parents for key in reference.parent_keys(v))]
     if missing:  # orphans may exist, but their number must not grow
         added = Counter(read(row) for row in children.values() if row is not None)
-        added.subtract(read(row) for row in map(reference.child.rows.get, children) if row is not None)
+        added.subtract(read(row) for row in map(reference.child.newest, children) if row is not None)
         for value in missing:
             if value in gone or added[value] > 0:
                 return reference.missing_parent(value)
@@ -142,9 +142,8 @@ def _violation(
 def _gone(reference: Reference, parents: Mapping[Key, Row | None], made: set[Value]) -> dict[Value, bool]:
     """Values that the commit takes away -> whether the row was deleted rather than changed."""
     gone: dict[Value, bool] = {}
-    rows = reference.parent.rows
     for key, row in parents.items():
-        before = rows.get(key)
+        before = reference.parent.newest(key)
         if before is None:
             continue
         value = reference.parent_value(before)
@@ -191,7 +190,7 @@ def with_rewritten_orphans(
 
 def orphaned_values(reference: Reference, keys: Iterable[Key]) -> set[Value]:
     """The values that these newest rows reference and no row has."""
-    values = set(map(reference.child_value, filter(None, map(reference.child.rows.get, keys))))
+    values = set(map(reference.child_value, filter(None, map(reference.child.newest, keys))))
     return {value for value in values if not (reference.is_null(value) or reference.parent_keys(value))}
 
 
@@ -205,7 +204,7 @@ def violation_except(reference: Reference, written: Written, tolerated: Collecti
     """Like `validate_rows`, but ignores some values."""
     children, parents = written.get(reference.child.definition.id, {}), written.get(reference.parent.definition.id, {})
     added = {reference.parent_value(row) for row in parents.values() if row is not None}
-    kept = [row for key, row in list(reference.child.rows.items()) if key not in children]
+    kept = reference.child.rows_at(writes=dict.fromkeys(children)).values()
     for value in dict.fromkeys(map(reference.child_value, kept)):
         if value in tolerated:
             continue

@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.keys import has_null, value_reader
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import about, altered_table_conflict
-from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reads import NEWEST_READS, Reads
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.errors import ConflictError, IntegrityError, InternalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -37,10 +37,6 @@ _ROWS_PER_RANGE: Final = 30
 """A table scan reads about this many rows in the time of one index range."""
 
 _CHILD_NAME: Final = attrgetter("child_name")
-
-_NEWEST: Final = Reads()
-"""Reads the newest committed rows, for callers that hold the commit lock."""
-_NEWEST.by_table, _NEWEST.snapshot = {}, 2**62
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,7 +144,7 @@ class Reference:
 
     def _search_children(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
         lookup = self.by_prefix
-        if lookup is None or (len(values) - 1) * _ROWS_PER_RANGE > len(self.child.rows):
+        if lookup is None or (len(values) - 1) * _ROWS_PER_RANGE > self.child.count():
             read = self.child_value
             return [(v, key, row) for key, row in reads.items(self.child) if (v := read(row)) in values]
         found: list[tuple[Value, Key, Row]] = []
@@ -161,17 +157,14 @@ class Reference:
 
     def parent_keys(self, value: Value) -> list[Key]:
         """Keys that the newest referenced row with the value has, or would have."""
-        keys = self.parents.index.keys(self.parents.value(value))
-        return [key for key in keys if key in self.parent.rows] if self.parents.index.is_primary else keys
+        return self.parent.lookup(self.parents.index, (self.parents.value(value),))
 
     def newest_children(self, values: Mapping[Value, object]) -> Iterable[tuple[Value, Key]]:
         """(value, key) of the newest referencing rows."""
         if self.children is None:
-            return [(value, key) for value, key, _ in self._search_children(_NEWEST, values)]
+            return [(value, key) for value, key, _ in self._search_children(NEWEST_READS, values)]
         index, lookup = self.children.index, self.children
-        rows = self.child.rows
-        found = map(index.keys, values if lookup.reorder is None else map(lookup.reorder, values))
-        return [(value, key) for value, keys in zip(values, found, strict=True) for key in keys if key in rows]
+        return [(value, key) for value in values for key in self.child.lookup(index, (lookup.value(value),))]
 
     # Errors
 

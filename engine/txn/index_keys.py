@@ -131,7 +131,7 @@ class CostlyKeys:
         for index in store.functional_indexes:
             if (known := self._known.get(index)) is not None:
                 (keys.claimed if index.is_constraint else keys.new)[index.name] = _by_key(known, writes)
-                keys.old[index.name] = _by_key(known, {key: store.rows.get(key) for key in writes})
+                keys.old[index.name] = _by_key(known, {key: store.newest(key) for key in writes})
             elif index.is_constraint:
                 keys.claimed[index.name] = {key: index.value_of(row) for key, row in writes.items() if row is not None}
         return keys
@@ -148,7 +148,7 @@ def _computed(index: ComputedIndex, writes: Writes, new: Mapping[Key, Any], old:
         try:
             if row is not None:
                 known[id(row)] = row, new[key] if key in new else index.verify(row)
-            if (former := index.store.rows.get(key)) is None:
+            if (former := index.store.newest(key)) is None:
                 continue
             if row is not None and not index.inputs_differ(former, row):
                 known[id(former)] = former, known[id(row)][1]

@@ -53,7 +53,5 @@ def _finish(
     for store, made in dots:
         if store.distributed is not None:
             store.distributed.rebuild(made)
-    database.memory_used = sum(
-        sum(map(store.size_of, store.rows.values())) for store in database.tables.values() if store.size_of is not None
-    )
+    database.memory_used = sum(store.size for store in database.tables.values())
     database.head = (version, position)

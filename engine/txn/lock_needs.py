@@ -164,7 +164,8 @@ class LockNeeds:
             self._add_unique_values(store, changes)
             values = self.deferred.get(group := (unique_values_of(store), EXCLUSIVE), {})
             self.keys.setdefault(group, {}).update(values)
-            others = [key for name, value in values for key in store.indexes[name].keys(value) if key not in keys]
+            found = (store.lookup(store.indexes[name], (value,)) for name, value in values)
+            others = [key for holders in found for key in holders if key not in keys]
             for index in store.exclusions:
                 if self._transaction.deferral.is_deferred(index.key):
                     new = self._add_excluded_values(index, changes, self.keys)
@@ -176,9 +177,7 @@ class LockNeeds:
     def _changes(self, store: TableStore, keys: Collection[Key]) -> list[tuple[Key, Row | None, Row | None]]:
         """Each key with its committed row and its new row."""
         snapshot, writes = self._transaction.snapshot, self._transaction.by_table[store].writes
-        rows = list(map(store.rows.get, keys))
-        if store.changed_at > snapshot:
-            rows = [store.row_at(key, row, snapshot) for key, row in zip(keys, rows, strict=True)]
+        rows = store.get_many(keys, snapshot)
         return [(key, old, writes[key]) for key, old in zip(keys, rows, strict=True) if key in writes]
 
     def _add_unique_values(self, store: TableStore, changes: list[tuple[Key, Row | None, Row | None]]) -> None:
@@ -227,7 +226,7 @@ class LockNeeds:
     def add_attempted(self, written: Mapping[TableStore, Collection[Key]]) -> None:
         """Add the existing rows that a failing statement had changed. Their new versions may not cause the error."""
         for store, keys in written.items():
-            if existing := [key for key in keys if key in store.rows]:
+            if existing := [key for key in keys if store.newest(key) is not None]:
                 self.add(store, existing, NO_KEY_UPDATE)
 
     def add_violation(self, error: IntegrityError) -> None:
@@ -315,8 +314,8 @@ def changed_row(
     """The error for the first row that has changed since the snapshot. KEY_SHARE and PROBE protect only its keys."""
     for key in keys:
         if store.changed_since(key, snapshot):
-            row = store.rows.get(key)
-            old = store.row_at(key, row, snapshot)
+            row = store.newest(key)
+            old = store.get(key, snapshot)
             if old is None and row is not None and store.primary is not None:
                 return constraints.unique_violation(store, store.primary, key)
             if old is None or row is None or not mode & (KEY_SHARE | PROBE):
@@ -339,6 +338,6 @@ def _excluded_value(store: TableStore, space: Space, values: Iterable[Any], snap
 def _taken_value(store: TableStore, values: Iterable[tuple[str, Any]], snapshot: int) -> IntegrityError | None:
     for name, value in values:
         index = store.indexes.get(name)
-        if index is not None and any(store.changed_since(key, snapshot) for key in index.keys(value)):
+        if index is not None and store.changed_keys(snapshot, store.lookup(index, (value,))):
             return constraints.unique_violation(store, index, value)
     return None

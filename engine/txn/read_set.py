@@ -13,7 +13,7 @@ Only index conditions are recorded. A filtered scan depends on the whole table. 
 costly index, because validation holds the commit lock.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable
 from typing import Any
 
 from exdbsql.engine.mvcc.index import Index
@@ -55,13 +55,13 @@ class TableReads:
         """How many keys, values and ranges there are."""
         return len(self.keys) + sum(map(len, self.values.values())) + sum(map(len, self.ranges.values()))
 
-    def first_changed(self, keys: Iterable[Key], newest: Mapping[Key, Row | None]) -> Key | None:
+    def first_changed(self, keys: Iterable[Key], newest: Callable[[Key], Row | None]) -> Key | None:
         """The first of `keys`, rows that another transaction changed, that the read depends on; None if it does not.
 
-        `newest` has what these rows are now.
+        `newest` returns the current row of a key.
         """
         for key in keys:
-            if self.whole or key in self.keys or self._has_phantom(newest.get(key)):
+            if self.whole or key in self.keys or self._has_phantom(newest(key)):
                 return key
         return None
 

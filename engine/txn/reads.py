@@ -1,36 +1,27 @@
 """The read methods that compiled SQL calls. They see the snapshot and the transaction's own writes.
 
-The fast path is one atomic read of the newest rows and one version comparison (:mod:`exdbsql.engine.mvcc.table`). The
-remaining code handles tables that changed after the snapshot or have buffered writes.
+They use only the storage interface (:mod:`exdbsql.engine.mvcc.storage`).
 """
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, filterfalse, islice
 from operator import countOf, itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.fixed_point import integers
-from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
+from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.keys import AFTER, canonical
-from exdbsql.engine.mvcc.scan_cache import ROWS, columns_with, shared_columns
+from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.storage import NEWEST, View
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.versions import ROWS, Key, Row
 from exdbsql.engine.txn.index_scan import (
-    FIRST_BATCH,
-    RemovedEntries,
-    collect,
-    committed,
-    first_committed,
     read_whole,
-    rows_of_keys,
     scan,
     scan_mixed,
 )
-from exdbsql.engine.txn.inverted_scan import Branch, candidates
-from exdbsql.engine.txn.overlay import Overlay
-from exdbsql.engine.txn.short_scan import SHORT_RANGE, read_short
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
@@ -45,61 +36,43 @@ _INDEX_ROW_COST: Final = 6
 """A row from a multicolumn index costs about as much as this many rows of a table scan."""
 
 
-class Reads:
+class Reads(View):
     """The reading half of a transaction.
 
     Attributes:
-        by_table: own writes, by table.
         snapshot: the version that it sees; -1 while it is being opened.
         position: the log position that `snapshot` belongs to.
-        removed_entries: set by the first index scan that meets a newer commit.
     """
 
-    __slots__ = ("_database", "by_table", "position", "removed_entries", "snapshot")
+    __slots__ = ("_database", "position")
 
     _database: "EngineState"
-    by_table: dict[TableStore, Overlay]
-    snapshot: int
     position: int
-    removed_entries: dict[int, RemovedEntries]
 
     def get(self, store: TableStore, key: Key) -> Row | None:
         """The row with this key, or None."""
         if store in self.by_table and key in (writes := self.by_table[store].writes):
             return writes[key]
-        row = store.rows.get(key)
+        row = store.newest(key)
         if store.changed_at > self.snapshot:
-            return store.row_at(key, row, self.snapshot)
+            return store.get(key, self.snapshot)
         return row
 
     def get_many(self, store: TableStore, keys: Collection[Key]) -> list[Row]:
         """The rows with these keys, which are distinct; those that are not there are left out."""
-        if store not in self.by_table:
-            rows = list(filter(None, map(store.rows.get, keys)))
-            if store.changed_at <= self.snapshot:
-                return rows
-        get = self.get
-        return [row for key in keys if (row := get(store, key)) is not None]
+        return list(filter(None, Reads.get_each(self, store, keys)))
 
-    def get_each(self, store: TableStore, keys: Sequence[Key]) -> list[Row | None]:
+    def get_each(self, store: TableStore, keys: Collection[Key]) -> list[Row | None]:
         """The row of each key, or None; in the order of the keys, which may repeat."""
-        if store not in self.by_table:
-            rows = list(map(store.rows.get, keys))
-            if store.changed_at <= self.snapshot or store.chains.keys().isdisjoint(keys):
-                return rows
-        get = self.get
-        return [get(store, key) for key in keys]
+        rows = store.get_many(keys, self.snapshot)
+        return list(map(self.by_table[store].writes.get, keys, rows)) if store in self.by_table else rows
 
     def rows(self, store: TableStore) -> Sequence[Row]:
         """All rows, in no particular order."""
-        if store not in self.by_table:
-            rows = list(store.rows.values())
-            if store.changed_at <= self.snapshot:
-                return rows
         return list(self._merged(store).values())
 
     def scan(self, store: TableStore) -> Sequence[Row]:
-        """Like `rows`, but the list may be shared and must never be modified."""
+        """Like `rows`, in a list that may be shared and must never be modified."""
         lists = self._lists(store, (ROWS,))
         return list(self._merged(store).values()) if lists is None else lists[0]
 
@@ -117,7 +90,7 @@ class Reads:
         """
         database = self._database
         room = None if database.memory_limit is None else database.room_for_scans()
-        found = [integers(store, position, values, scale, room) for position, values, scale in lists]
+        found = [store.cached_integers(position, values, scale, room) for position, values, scale in lists]
         made = [numbers for numbers in found if numbers is not None]
         return made if len(made) == len(found) else None
 
@@ -126,133 +99,56 @@ class Reads:
         database = self._database
         room = None if database.memory_limit is None else database.room_for_scans()
         overlay = self.by_table.get(store)
-        if overlay is None or not overlay.writes:
-            return shared_columns(store, self.snapshot, positions, room)
-        return columns_with(store, self.snapshot, positions, overlay.writes, room)
+        return store.cached_columns(self.snapshot, positions, None if overlay is None else overlay.writes, room)
 
-    def items(self, store: TableStore) -> Sequence[tuple[Key, Row]]:
+    def items(self, store: TableStore) -> Collection[tuple[Key, Row]]:
         """All (key, row), in no particular order."""
-        if store not in self.by_table:
-            try:
-                items = list(store.rows.items())
-            except RuntimeError:  # a commit came: this call is not atomic
-                pass
-            else:
-                if store.changed_at <= self.snapshot:
-                    return items
-        return list(self._merged(store).items())
+        return self._merged(store).items()
 
     def keys(self, store: TableStore) -> list[Key]:
         """All keys, in no particular order."""
-        if store not in self.by_table:
-            keys = list(store.rows)
-            if store.changed_at <= self.snapshot:
-                return keys
         return list(self._merged(store))
 
     def count(self, store: TableStore) -> int:
         """How many rows there are."""
-        rows, overlay = store.rows, self.by_table.get(store)
-        number = len(rows)
+        number, overlay = store.count(), self.by_table.get(store)
         if overlay is not None:
-            writes = overlay.writes
-            number += len(writes) - countOf(writes.values(), None) - sum(map(rows.__contains__, writes))
+            number += store.get_many(overlay.writes).count(None) - countOf(overlay.writes.values(), None)
         return number if store.changed_at <= self.snapshot else len(self._merged(store))
 
-    def _merged(self, store: TableStore) -> dict[Key, Row]:
-        rows = store.rows_at(self.snapshot)
-        overlay = self.by_table.get(store)
-        if overlay is not None:
-            for key, row in overlay.writes.items():
-                if row is None:
-                    rows.pop(key, None)
-                else:
-                    rows[key] = row
-        return rows
+    def _merged(self, store: TableStore) -> Mapping[Key, Row]:
+        return store.rows_at(self.snapshot, self.by_table[store].writes if store in self.by_table else None)
 
     def seek(self, index: Index, value: Any) -> Iterable[Row]:
         """Rows whose key in `index` equals `value`: bare for one column, else a tuple.
 
         A None in `value` finds rows with NULL there, for IS NULL; `=` never finds them, so its caller must not ask.
         """
-        store = index.store
-        bucket = index.buckets.get(value)
-        if type(bucket) is dict and len(bucket) > _LARGE_BUCKET:
-            return chain.from_iterable(self._seek_lazily(index, value, bucket))
-        if store not in self.by_table and not index.is_primary:
-            if type(bucket) is dict:
-                rows = list(map(store.rows.get, list(bucket)))
-            elif bucket is None:
-                rows = []
-            else:
-                rows = [store.rows.get(bucket)]
-            if store.changed_at <= self.snapshot:
-                return rows  # type: ignore[return-value]  # a None could only come from a newer commit
-        return [row for _, row in self._sought(index, value)]
+        return index.store.seek(self, index, value, False)
 
-    def _seek_lazily(self, index: Index, value: Any, bucket: dict[Key, None]) -> Iterator[Iterable[Row]]:
-        """Yield a few rows before the rest, because LIMIT and EXISTS may need no more."""
-        overlay, snapshot = self.by_table.get(index.store), self.snapshot
-        first = first_committed(self, index, value, bucket, FIRST_BATCH)
-        yield first.values()
-        if overlay is None and first:
-            keys = index.keys(value)
-            if index.store.changed_at <= snapshot:
-                del keys[: len(first)]
-                untrack(keys)
-                yield rows_of_keys(index, keys, snapshot)
-                return
-        yield [row for key, row in self._sought(index, value) if key not in first]
+    def seek_items(self, index: Index, value: Any) -> list[tuple[Key, Row]]:
+        """As `seek`, with the keys."""
+        return [*index.store.seek(self, index, value, True)]
 
     def seek_many(self, index: Index, values: Collection[Any]) -> list[Row]:
         """As `seek`, for several distinct values."""
         store = index.store
-        if store not in self.by_table and not index.is_primary:
-            rows: list[Any] = []
-            get = store.rows.get
-            for bucket in map(index.buckets.get, values):
-                if type(bucket) is dict:
-                    rows += map(get, list(bucket))
-                elif bucket is not None:
-                    rows.append(get(bucket))
-            if store.changed_at <= self.snapshot:
-                return rows
-        return [row for value in values for row in self.seek(index, value)]
+        if store in self.by_table:
+            return [row for value in values for row in store.seek(self, index, value, False)]
+        return store.get_many(store.lookup(index, values, self.snapshot), self.snapshot)
 
     def seek_many_items(self, index: Index, values: Collection[Any]) -> list[tuple[Key, Row]]:
         """As `seek_many`, with the keys."""
         store = index.store
         writes = self.by_table[store].writes if store in self.by_table else {}
         if len(writes) <= _WRITES_PER_VALUE * len(values) and not any(writes.values()):  # at most deletions
-            keys = list(filterfalse(writes.__contains__, chain.from_iterable(map(index.keys, values))))
-            items = [(key, row) for key in keys if (row := store.rows.get(key)) is not None]
-            if store.changed_at <= self.snapshot:
-                return items
-        return [item for value in values for item in self.seek_items(index, value)]
-
-    def seek_items(self, index: Index, value: Any) -> list[tuple[Key, Row]]:
-        """As `seek`, with the keys."""
-        store = index.store
-        if store not in self.by_table:
-            keys = index.keys(value)
-            rows = list(map(store.rows.get, keys))
-            if store.changed_at <= self.snapshot:
-                return [(key, row) for key, row in zip(keys, rows, strict=True) if row is not None]
-        return self._sought(index, value)
-
-    def _sought(self, index: Index, value: Any) -> list[tuple[Key, Row]]:
-        overlay = self.by_table.get(index.store)
-        found = committed(index, value, {} if overlay is None else overlay.writes, self.snapshot, True)
-        if overlay is not None:
-            for key in overlay.own_keys(index, value):
-                own = overlay.writes[key]
-                if own is not None:
-                    found.append((key, own))
-        return found
+            keys = list(filterfalse(writes.__contains__, store.lookup(index, values, self.snapshot)))
+            return list(zip(keys, store.get_many(keys, self.snapshot), strict=True))
+        return [item for value in values for item in store.seek(self, index, value, True)]
 
     def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> list[Any] | None:
         """Rows, or items, that include all matches in inverted indexes. None if there may be more than `most`."""
-        keys = candidates(branches, self.snapshot, self.by_table.get(store), most)
+        keys = store.search(branches, self.snapshot, self.by_table.get(store), most)
         if keys is None:
             return None
         rows = Reads.get_each(self, store, keys)
@@ -283,9 +179,9 @@ class Reads:
 
         At most `limit` rows are returned. With `any_order`, the caller reads all rows and ignores their order.
         """
-        if isinstance(index, TableStore):
+        if not isinstance(index, Index):
             index = index.primary or primary_of(index)
-        order = index.order
+        store, order = index.store, index.order
         backwards = reverse is not order.flipped
         if order.width > 1:
             prefix: Any = low or ()
@@ -300,12 +196,12 @@ class Reads:
                 and high_inclusive
                 and not with_keys
             ):
-                short = self._group(index, prefix, backwards, limit)
+                short = store.read_group(index, prefix, backwards, limit, self.snapshot, self.by_table)
                 if short is not None:
                     return short
                 if any_order and self._is_frequent(index, prefix):
                     position, value = index.positions[0], canonical(prefix[0])
-                    return (row for row in self.scan(index.store) if row[position] == value)
+                    return (row for row in self.scan(store) if row[position] == value)
             if nulls and prefix and low_inclusive and high_inclusive and not order.may_be_nan:
                 start: Bound = (prefix, False)
                 stop: Bound = (prefix + AFTER, False)
@@ -325,33 +221,24 @@ class Reads:
         if backwards:
             start, stop = stop, start
         if not with_keys and limit and limit <= SHORT_RANGE:
-            short = read_short(index, ALL_GROUPS, start, stop, backwards, limit, self.snapshot, self.by_table)
+            short = store.read_short(index, ALL_GROUPS, start, stop, backwards, limit, self.snapshot, self.by_table)
             if short is not None:
                 return short
-        found, rest = collect(self, index, start, stop, backwards, with_keys, limit or FIRST_BATCH, limit is not None)
+        size = limit or FIRST_BATCH
+        found, rest = store.read_range(self, index, start, stop, backwards, with_keys, size, limit is not None)
         if limit is not None:
             return found if len(found) <= limit else found[:limit]
         if rest is None:
             return found
         return chain(found, scan(self, index, rest, stop, backwards, with_keys))
 
-    def _group(self, index: Any, prefix: Any, reverse: bool, limit: int | None) -> list[Row] | None:
-        """Read one group of a multicolumn index at once. Return None if it must be read in batches."""
-        prefix = (tuple(map(canonical, prefix)) if index.order.may_be_nan else prefix)[index.entries.head]
-        if limit is None and prefix in index.entries.suffixes:
-            return None
-        if limit is not None and not 0 < limit <= SHORT_RANGE:
-            return None
-        found = read_short(index, prefix, None, None, reverse, limit or SHORT_RANGE, self.snapshot, self.by_table)
-        return found if limit or found is None or len(found) < SHORT_RANGE else None
-
     @staticmethod
-    def _is_frequent(index: Any, prefix: Any) -> bool:
+    def _is_frequent(index: Index, prefix: Any) -> bool:
         """Whether a group is one column value of so many rows that a table scan finds them faster than the index."""
         if index.is_computed or len(prefix) > 1:
             return False
-        count: int = index.entries.count_in_group(prefix[0], None, None)
-        return count > _LARGE_BUCKET and count * _INDEX_ROW_COST > len(index.store.rows)
+        count = index.store.count_short(index, prefix[0], None, None, NEWEST, ()) or 0
+        return count > _LARGE_BUCKET and count * _INDEX_ROW_COST > index.store.count()
 
     def range_items(
         self,
@@ -369,11 +256,15 @@ class Reads:
     def _may_see_null(self, index: Index) -> bool:
         """Whether a visible row may have NULL in a single-column index."""
         overlay = self.by_table.get(index.store)
-        return None in index.buckets or None in index.gone or bool(overlay and overlay.own_keys(index, None))
+        return index.store.may_contain(index, (None,), self.snapshot) or bool(overlay and overlay.own_keys(index, None))
 
     def _nulls(self, index: Index, with_keys: bool) -> Iterator[Any]:
-        for item in self._sought(index, None):
-            yield item if with_keys else item[1]
+        yield from index.store.seek(self, index, None, with_keys)
+
+
+NEWEST_READS: Final = Reads()
+"""Reads the newest rows, for a caller that holds the commit lock."""
+NEWEST_READS.by_table, NEWEST_READS.snapshot = {}, NEWEST
 
 
 def primary_of(store: TableStore) -> Index:

@@ -13,9 +13,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from exdbsql.engine.builds.build import FixedRows
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.builds.table_build import Conversion
+from exdbsql.engine.mvcc.builds.build import FixedRows
+from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.computed_index import make_index
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex

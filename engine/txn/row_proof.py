@@ -88,10 +88,12 @@ class RowProof:
                 if_found = self.unless(
                     f"{is_null} or {is_replica} or type(found) is dict and len(found) > {_MOST_CASCADED}"
                 )
-                if_found.append(f"{deleted_from(reference.child)} |= dict.fromkeys({index}.keys(value))")
+                if_found.append(
+                    f"{deleted_from(reference.child)} |= dict.fromkeys({index}.store.lookup({index}, (value,)))"
+                )
             check = [
                 f"value = {self.bind('referenced', reference.parent_value)}({old})",
-                f"if (found := {index}.buckets.get(value)) is not None:",
+                f"if found := dict.fromkeys({index}.store.lookup({index}, (value,))):",
                 *indented(if_found),
             ]
             if self.in_transaction:
@@ -113,7 +115,7 @@ class RowProof:
     def read(self, store: TableStore, key: str, into: str) -> list[str]:
         """Lines that assign the visible row of a key, or None. They inline the usual case of `Reads.get`."""
         table = self.bind("table", store)
-        newest = f"{into} = {table}.rows.get({key})"
+        newest = f"{into} = {table}.newest({key})"
         if not self.in_transaction:
             return [newest]
         return [
@@ -154,9 +156,10 @@ class RowProof:
         if not index.unique:  # its expression may fail
             return [f"{self.bind('verify', index.verify)}(row)"]
         name, table = self.bind("index", index), self.bind("table", self.store)
-        taken = f"{name}.buckets.get(value, key) != key"
+        taken = index.store.taken_code(name, "value", "key")
         if self.in_transaction:  # concurrent readers must read the bucket first
-            taken += f" or value in {name}.gone or ({table} in own and own[{table}].own_keys({name}, value))"
+            taken += f" or {table}.changed_at > txn.snapshot and {table}.may_contain({name}, (value,), txn.snapshot)"
+            taken += f" or ({table} in own and own[{table}].own_keys({name}, value))"
         lines = self.unless(taken)
         if self.locks:
             space, value = self.bind("values", unique_values_of(self.store)), f"({name}.name, value)"

@@ -15,10 +15,10 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.inverted_scan import Branch
 from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads
 from exdbsql.engine.txn.reads import primary_of
 from exdbsql.engine.txn.transaction import Transaction
@@ -143,7 +143,7 @@ class SerializableTransaction(Transaction):
             reads.keys.update(keys)
         return super().get_many(store, keys)
 
-    def get_each(self, store: TableStore, keys: Sequence[Key]) -> list[Row | None]:
+    def get_each(self, store: TableStore, keys: Collection[Key]) -> list[Row | None]:
         """The row of each key, or None."""
         reads = self._reads_of(store)
         if not reads.whole:
@@ -170,7 +170,7 @@ class SerializableTransaction(Transaction):
         self._reads_of(store).read_all()
         return super().fixed_columns(store, *lists)
 
-    def items(self, store: TableStore) -> Sequence[tuple[Key, Row]]:
+    def items(self, store: TableStore) -> Collection[tuple[Key, Row]]:
         """All (key, row), in no particular order."""
         self._reads_of(store).read_all()
         return super().items(store)
@@ -240,7 +240,7 @@ class SerializableTransaction(Transaction):
         nulls: bool = True,
     ) -> Iterable[tuple[Key, Row]]:
         """As `range`, with the keys."""
-        if isinstance(index, TableStore):
+        if not isinstance(index, Index):
             index = primary_of(index)
         reads = self._reads_of(index.store)
         if low is None and high is None:
@@ -287,7 +287,7 @@ def check_reads(database: "EngineState", transaction: SerializableTransaction) -
     for store, writes in database.recent.since(transaction.snapshot):
         found = reads.get(store)
         if found is not None:
-            key = found.first_changed(writes, store.rows)
+            key = found.first_changed(writes, store.newest)
             if key is not None:
                 raise constraints.read_conflict(store, key, store.winner_of(key))
 
@@ -307,7 +307,7 @@ def check_pending(pending: Iterable[ReadSet], own: Changed, reads: ReadSet | Non
             read = others.get(store)
             if read is None:
                 continue
-            key = read.first_changed(writes, writes)
+            key = read.first_changed(writes, writes.get)
             if key is not None:
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
     for store, read in (reads or {}).items():

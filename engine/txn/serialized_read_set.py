@@ -132,7 +132,7 @@ def certify_reads(
     ranges = [(_index(store, columns), wanted) for columns, wanted in table_reads.ranges]
     for origin, keys in memory.changed_since(table_reads.table_id, snapshot_position):
         for key in keys:
-            row = store.rows.get(key)
+            row = store.newest(key)
             if table_reads.whole or (row is not None and _has_entered(row, values, ranges)):
                 return constraints.read_conflict(store, key, origin)
     return None

@@ -14,6 +14,7 @@ from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
+from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.row_ids import RowIds
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.table import TableStore
@@ -24,7 +25,6 @@ from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.interruption import finish_publication
-from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction
@@ -229,13 +229,9 @@ class EngineState:
         for store, writes in changes:
             if holders:
                 self.unpruned[store] = None
-                store.credit += len(writes)
-                if store.deep:
-                    store.thin(self.snapshots.all_open)
-            elif store.has_gone:  # every later snapshot sees this version
-                store.forget_versions()
-            else:
-                store.chains = {}
+                store.keep_versions(len(writes), self.snapshots.all_open)
+            else:  # every later snapshot sees this version
+                store.prune(None)
             if self.is_debug:
                 store.check()
         if self.unpruned:
@@ -272,7 +268,7 @@ class EngineState:
         for store, writes in changes:
             assert store.size_of is not None
             for key, row in writes.items():
-                before = store.rows.get(key)
+                before = store.newest(key)
                 growth += (store.size_of(row) if row is not None else 0) - (store.size_of(before) if before else 0)
         if growth > 0 and self.memory_used + growth > limit:
             raise refuse_growth(limit, self.memory_used, growth)
@@ -282,7 +278,7 @@ class EngineState:
     @property
     def scan_bytes(self) -> int:
         """The estimated size of the scan caches."""
-        return sum(scans.size() for store in list(self.tables.values()) if (scans := store.scans) is not None)
+        return sum(store.cache_size() for store in list(self.tables.values()))
 
     def room_for_scans(self) -> int:
         """Return the bytes still available to scan caches. Requires a memory limit."""
@@ -293,7 +289,7 @@ class EngineState:
     def forget_scans(self) -> None:
         """Evict all scan caches."""
         for store in list(self.tables.values()):
-            store.scans = None
+            store.drop_caches()
 
     def prune(self) -> None:
         """Remove row versions that no snapshot needs, or leave that to a commit in progress."""
@@ -306,7 +302,7 @@ class EngineState:
     def _prune_if_worthwhile(self) -> None:
         is_due = not self.snapshots.holders or not self.head[0] % _PRUNE_EVERY
         for store in self.unpruned:
-            if is_due or len(store.chains) > _FEW_CHAINS:
+            if is_due or store.version_count() > _FEW_CHAINS:
                 self.prune_locked()
                 return
 

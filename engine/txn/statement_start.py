@@ -7,8 +7,8 @@ runs. The write buffer of a table is copied only if a routine reads the table af
 from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
+from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.txn.detached_reads import reader_of
-from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.transaction import Transaction
 
 UndoLog = list[tuple[Overlay, Any, Any]]

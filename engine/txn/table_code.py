@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.overlay import ABSENT, Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.exclusions import newest_clash, seen_conflict
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
-from exdbsql.engine.txn.overlay import ABSENT, Overlay
 from exdbsql.schema.errors import Error
 
 if TYPE_CHECKING:
@@ -183,15 +183,16 @@ class _Generator:
                 lines += [f"if {found} is not None:", _UNPROVEN]
                 continue
             own = f"len(writes) > 1 and len(overlay.own_keys({name}, value)) > 1"
-            lines += self._if_taken(index, f"value in {name}.gone or ({own})", _UNPROVEN)
+            lines += self._if_taken(index, f"store.may_contain({name}, (value,), txn.snapshot) or ({own})", _UNPROVEN)
         return [_BUFFER, *indented(lines)]
 
     def _holds(self) -> list[str]:
         head, fail = "def holds(writes, written):", "    return False"
         if not (self.referenced or self.indexes or self.outgoing):
             return [head, "    return True"]
-        start = [f"rows = {self._bind(self.store)}.rows"]
-        body = ["old = rows.get(key)", *self._if_referenced_value_goes(fail), "if row is None:", "    continue"]
+        start: list[str] = []
+        old = self.store.row_code(self._bind(self.store), "key")
+        body = [f"old = {old}", *self._if_referenced_value_goes(fail), "if row is None:", "    continue"]
         for number, index in enumerate(self.indexes):
             if isinstance(index, ExclusionIndex):
                 start += [f"if {self._bind(newest_clash)}({self._bind(index)}, writes) is not None:", fail]
@@ -201,7 +202,8 @@ class _Generator:
         for reference in self.outgoing:
             parent = self._bind(reference.parent)
             if reference.is_to_key:
-                missing = f"value not in {parent}.rows and written.get({parent}, {{}}).get(value) is None"
+                found = reference.parent.row_code(parent, "value")
+                missing = f"{found} is None and written.get({parent}, {{}}).get(value) is None"
             else:
                 missing = f"not {self._bind(reference)}.parent_keys(value)"
             body += self._if_orphan(reference, missing, fail)
@@ -217,7 +219,7 @@ class _Generator:
         name = self._bind(index)
         lines = [f"value = {self._bind(index.verify)}(row)"]
         if index.unique:
-            taken = f"{name}.buckets.get(value, key) != key or {elsewhere}"
+            taken = f"{self.store.taken_code(name, 'value', 'key')} or {elsewhere}"
             lines += [f"if not {name}.is_null(value) and ({taken}):", then]
         return lines if index.is_computed else [f"if old is None or {_changed(index.positions)}:", *indented(lines)]
 

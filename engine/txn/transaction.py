@@ -21,6 +21,7 @@ from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.definition_compiler import RowFunctions
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.keys import same
+from exdbsql.engine.mvcc.overlay import ABSENT, Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
@@ -32,7 +33,6 @@ from exdbsql.engine.txn.catalogs import (
 from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral, named_constraints
 from exdbsql.engine.txn.foreign_key_actions import Move, check_all, settle_statement
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
-from exdbsql.engine.txn.overlay import ABSENT, Overlay
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.row_rules import row_rules
@@ -220,9 +220,8 @@ class Transaction(Reads):
         self._checks_wanted = True
 
     def _all_free(self, store: TableStore, overlay: Overlay, fresh: dict[Key, Row]) -> bool:
-        free = not store.rows or store.rows.keys().isdisjoint(fresh)
-        free = free and (not overlay.writes or overlay.writes.keys().isdisjoint(fresh))
-        return free and (store.changed_at <= self.snapshot or store.chains.keys().isdisjoint(fresh))
+        free = not overlay.writes or overlay.writes.keys().isdisjoint(fresh)
+        return free and (store.primary is None or not store.may_contain(store.primary, fresh, self.snapshot))
 
     def update(self, store: TableStore, key: Key, new_row: Row) -> None:
         """Replace the visible row of `key`, which may change its key: that takes effect at the end of the statement."""
@@ -752,9 +751,8 @@ class Transaction(Reads):
                 if (store.dropped or store.renamed_at > snapshot) and overlay.writes:
                     raise constraints.missing_table_conflict(store.name)
                 if store.changed_at > snapshot:
-                    for key in overlay.writes.keys() & store.chains.keys():
-                        if store.chains[key][0] > snapshot:
-                            raise constraints.write_conflict(store, key, None)
+                    if changed := store.changed_keys(snapshot, overlay.writes):
+                        raise constraints.write_conflict(store, changed[0], None)
                     if store.checked_indexes and (  # locked values are left to the commit
                         self.catalog or (not self.takes_locks and constraints.may_collide(overlay, snapshot))
                     ):

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import chain, islice
+from itertools import chain
 from time import time
 from typing import Final, Protocol
 
@@ -12,7 +12,6 @@ from exdbsql.cluster.features import VERSION
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
-from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.monitoring.query_text import HIDDEN
@@ -115,10 +114,8 @@ def may_read_statements(access: Access, user: str, role_id: int) -> bool:
 
 
 def estimated_bytes(store: TableStore) -> int:
-    """The memory of a table's rows and index entries, extrapolated from its oldest and newest rows."""
-    rows = store.rows.values()
-    # `chain` creates the iterator inside the atomic call of `list`.
-    sample = list(islice(chain(rows), SAMPLE_ROWS)) + last_of(rows, SAMPLE_ROWS)
+    """The memory of a table's rows and index entries, extrapolated from a sample."""
+    sample = store.sample(2 * SAMPLE_ROWS)
     if not sample:
         return 0
     try:
@@ -126,7 +123,7 @@ def estimated_bytes(store: TableStore) -> int:
     except (IndexError, TypeError, AttributeError):  # ALTER TABLE is changing the columns
         return 0
     indexes_bytes = sum(index.size() for index in list(store.indexes.values()))
-    return round(len(rows) * (row_bytes - KEY_ENTRY_BYTES * len(store.definition.uniques))) + indexes_bytes
+    return round(store.count() * (row_bytes - KEY_ENTRY_BYTES * len(store.definition.uniques))) + indexes_bytes
 
 
 def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
@@ -145,7 +142,7 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
         if access.allows(user, ObjectKey("table", store.name), "SELECT"):
             conflicts = database.statistics.conflicts.get(store.definition.id, 0)
             yield TableStatus(
-                *identity, len(store.rows), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
+                *identity, store.count(), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
             )
         else:
             yield TableStatus(*identity, None, None, None, {})

@@ -66,7 +66,7 @@ class BackupMarks:
         engine = self._engine
         with engine.commit_lock:
             pieces = _pieces(image(engine, OWN))
-            rows = sum(len(store.rows) for store in engine.tables.values() if store.kind in OWN)
+            rows = sum(store.count() for store in engine.tables.values() if store.kind in OWN)
         next(pieces)
         self._images[token] = rows, pieces
 

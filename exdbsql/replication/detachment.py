@@ -67,7 +67,7 @@ class Detachment:
                 if store.kind is TableKind.REPLICATED:
                     before = self._before.setdefault(store, {})
                     for key in writes:
-                        before.setdefault(key, store.rows.get(key))
+                        before.setdefault(key, store.newest(key))
             transaction.commit()
 
     def end(self, *, discard_to: Path | None) -> Path | None:
@@ -103,10 +103,10 @@ class Detachment:
 
     def _changes(self) -> list[LocalChange]:
         return [
-            LocalChange(store, key, row, store.rows.get(key))
+            LocalChange(store, key, row, store.newest(key))
             for store, before in self._before.items()
             for key, row in before.items()
-            if row != store.rows.get(key) and not store.dropped
+            if row != store.newest(key) and not store.dropped
         ]
 
     def _undo(self, changes: Iterable[LocalChange]) -> None:
@@ -157,7 +157,9 @@ class KeptTables:
         with engine.commit_lock:
             aside = _SetAside(engine.head[1], engine.dictionary)
             for store in engine.tables.values():
-                if store.kind is not TableKind.REPLICATED and (store.rows or store.distributed or store.reserved.keys):
+                if store.kind is not TableKind.REPLICATED and (
+                    store.count() or store.distributed or store.reserved.keys
+                ):
                     self._take(store, aside)
             if aside.tables:
                 self._kept.insert(0, aside)
@@ -166,12 +168,14 @@ class KeptTables:
     def _take(self, store: TableStore, aside: _SetAside) -> None:
         engine = self._engine
         kept = TableStore(store.definition, engine.head[0], sized=store.size_of is not None)
-        kept.load(dict(store.rows))
+        kept.load(store.rows_at())
+        if kept.primary is not None:
+            kept.primary.rebuild()
         kept.distributed = store.distributed
         engine.origin = another_origin(store, engine.origin)
         if store.distributed is not None:
             store.distributed = Dots()
-        engine.publish([(store, dict.fromkeys(store.rows))], engine.head[1], ())
+        engine.publish([(store, dict.fromkeys(store.rows_at()))], engine.head[1], ())
         aside.tables[kept] = {one for one in store.reserved.keys.values() if isinstance(one, PreparedCommit)}
         for prepared in aside.tables[kept]:
             prepared.move(store, kept, None)
@@ -203,7 +207,7 @@ class KeptTables:
     def save(self) -> None:
         """Save a copy of the waiting rows, because the node leaves before its replay has ended."""
         for aside in self._kept:
-            self._report(aside.definitions, [DoubtfulRows(store, "waiting") for store in aside.tables if store.rows])
+            self._report(aside.definitions, [DoubtfulRows(store, "waiting") for store in aside.tables if store.count()])
 
     def _restore_unchanged(self, aside: _SetAside) -> None:
         """Restore the tables that have their definitions and layouts again, as have the tables that they reference."""
@@ -259,11 +263,11 @@ class KeptTables:
         with engine.commit_lock:
             rows: dict[Key, Row | None]
             if store.distributed is None or old.distributed is None:
-                rows, dots = {key: row for key, row in old.rows.items() if key not in store.rows}, []
+                rows, dots = {key: row for key, row in old.rows_at().items() if store.newest(key) is None}, []
             else:
                 known, by_key = old.distributed.vector, old.distributed.by_key
                 newer = {key for key, dot in store.distributed.by_key.items() if not covers(known, dot)}
-                rows = {key: old.rows.get(key) for key in (*old.rows, *store.rows) if key not in newer}
+                rows = {key: old.newest(key) for key in (*old.rows_at(), *store.rows_at()) if key not in newer}
                 keyed = [(key, dot) for key, dot in by_key.items() if key not in newer]
                 dots = [(store, sorted(keyed, key=lambda one: one[1]))]
             engine.publish([(store, rows)], engine.head[1], dots)

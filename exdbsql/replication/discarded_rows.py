@@ -18,7 +18,6 @@ from typing import Final
 from exdbsql.cluster.host.attachment import refuse_another_cluster
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.node_local_rows import UNKNOWN_TABLE
-from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
 from exdbsql.replication.local_changes import LocalChange, script_of
@@ -97,7 +96,7 @@ def save_replicated(engine: Engine, folder: Path) -> Path | None:
     Raises:
         OperationalError: the file cannot be written.
     """
-    stores = [store for store in engine.tables.values() if store.kind is TableKind.REPLICATED and store.rows]
+    stores = [store for store in engine.tables.values() if store.kind is TableKind.REPLICATED and store.count()]
     rows = chain.from_iterable(map(_all_rows, stores))
     return write_script(folder, "rows", script_of(rows, engine.dictionary)) if stores else None
 
@@ -113,7 +112,7 @@ def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list
         path = write_script(folder, "rows", _script_of_doubtful(changing, definitions), "LOCAL and DISTRIBUTED tables")
     for store, fate, writes in doubtful:
         where = "kept" if fate == "kept" else "not saved" if path is None else f"saved in {path}"
-        name, count = without_prefixes(store.name) or store.definition.id, len(writes or store.rows)
+        name, count = without_prefixes(store.name) or store.definition.id, len(writes or ()) or store.count()
         log.warning("table %s %s: %d original %s rows are %s", name, _OUTCOMES[fate], count, store.kind.value, where)
 
 
@@ -124,7 +123,7 @@ def _script_of_doubtful(doubtful: list[DoubtfulRows], definitions: Dictionary) -
             changes += _all_rows(store)
             continue
         for key, row in writes.items():
-            before = store.rows.get(key)
+            before = store.newest(key)
             if store.name == UNKNOWN_TABLE or (row is None and before is None):
                 yield f"-- Table {store.name or store.definition.id!r}, key {key!r}: {row or 'deleted'!r}"
             elif row != before:
@@ -133,7 +132,7 @@ def _script_of_doubtful(doubtful: list[DoubtfulRows], definitions: Dictionary) -
 
 
 def _all_rows(store: TableStore) -> Iterator[LocalChange]:
-    return (LocalChange(store, key, None, row) for key, row in copy_of(store.rows).items())
+    return (LocalChange(store, key, None, row) for key, row in store.rows_at().items())
 
 
 def write_script(folder: Path, what: str, statements: Iterable[str], tables: str = "replicated tables") -> Path:

@@ -22,9 +22,9 @@ from itertools import islice
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.state_machine import Part
+from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.commits import changes_of
-from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, key_from_wire, rows_by_key
 from exdbsql.schema import sqlstate as states

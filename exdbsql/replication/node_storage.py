@@ -385,7 +385,7 @@ class NodeStorage:
             found = [(store, dots.unknown_to({**dots.vector, engine.origin: 0})) for store, dots in stores]
             made = [(store, keyed) for store, keyed in found if keyed]
             if made:
-                changes: Changes = [(store, {key: store.rows.get(key) for key, _ in keyed}) for store, keyed in made]
+                changes: Changes = [(store, {key: store.newest(key) for key, _ in keyed}) for store, keyed in made]
                 self._redo.rows(changes, engine.head[1], made)
 
     def _save_former_changes(self) -> None:
@@ -399,7 +399,7 @@ class NodeStorage:
         changes = [
             LocalChange(store, key, before, row)
             for (table_id, key), row in self._former_changes.items()
-            if (store := tables.get(table_id)) is not None and (before := store.rows.get(key)) != row
+            if (store := tables.get(table_id)) is not None and (before := store.newest(key)) != row
         ]
         if changes:
             path = write_script(folder, "local changes", script_of(changes, self.engine.dictionary))

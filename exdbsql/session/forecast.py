@@ -62,7 +62,7 @@ class Forecast:
         tables, transaction, rows = self._plans.catalog.tables, self._block.transaction, 0
         for name in planned.tables:
             if (store := tables.get(name)) is not None:
-                rows += len(store.rows)
+                rows += store.count()
                 if transaction is not None and store in transaction.by_table:
                     rows += len(transaction.by_table[store].writes)
         return rows

@@ -62,7 +62,7 @@ def _is_small(planned: PlannedStatement, transaction: Transaction) -> bool:
         return False
     for store in stores:
         overlay = transaction.by_table.get(store)
-        rows *= 1 + len(store.rows) + (0 if overlay is None else len(overlay.writes))
+        rows *= 1 + store.count() + (0 if overlay is None else len(overlay.writes))
     return rows <= BATCH_ROWS and not planned.statement.unbounded_columns.get()
 
 

@@ -71,6 +71,6 @@ def test_an_exchange_obeys_foreign_keys() -> None:
     parent = changes_unknown_to(source, "dp", {})
     prepare(target, "two", 0, [child, parent])
     finish(target, "two", commit=True)
-    assert [len(target.tables[name].rows) for name in ("dp", "dc")] == [1, 1]
+    assert [target.tables[name].count() for name in ("dp", "dc")] == [1, 1]
     with pytest.raises(IntegrityError):
         changed(target, ("dp", 1)).commit()

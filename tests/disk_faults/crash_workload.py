@@ -27,13 +27,13 @@ def commit(con, number):
 
 
 def ids(engine, table):
-    return {row[0] for row in engine.tables[table].rows.values()}
+    return {row[0] for row in engine.tables[table].rows_at().values()}
 
 
 def committed(engine):
     """The transactions that are present. None may be partial."""
     numbers = ids(engine, "l")
-    assert dict(engine.tables["t"].rows.values()) == {number: body(number) for number in numbers}
+    assert dict(engine.tables["t"].rows_at().values()) == {number: body(number) for number in numbers}
     assert ("later" in engine.tables) == (WITH_DDL in numbers)
     for store in engine.tables.values():
         store.check()

@@ -31,7 +31,7 @@ def state_of(database: Database) -> Any:
         store.check()
         dots = store.distributed
         numbers = None if dots is None else (dict(dots.by_key), dict(dots.vector), dict(dots.floor))
-        rows = sorted((repr(key), repr(row)) for key, row in store.rows.items())
+        rows = sorted((repr(key), repr(row)) for key, row in store.rows_at().items())
         stores[name] = (rows, sorted(store.indexes), numbers)
     con = database.connect()
     digests = {name: con.execute("SELECT table_digest(?)", (name,)).fetchall() for name in stores}

@@ -35,7 +35,7 @@ class BackingUp(EngineMachine):
             assert (found, self.ask("count")) == (self.wanted, len(found)), "the snapshot is not of the mark"
             self.ask("end")
         self.ask("expect")
-        self.wanted = sorted(row[0] for row in self.engine.tables["own"].rows.values())
+        self.wanted = sorted(row[0] for row in self.engine.tables["own"].rows_at().values())
         self.effective -= 1  # a mark adds no row to the ledger
         return super().apply(index, origin, command)
 

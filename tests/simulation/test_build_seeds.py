@@ -3,8 +3,8 @@
 import pytest
 
 from exdbsim.runs import SeedFailure, run_kind
-from exdbsql.engine.builds import slices
-from exdbsql.engine.builds.table_build import TableBuild
+from exdbsql.engine.mvcc.builds import slices
+from exdbsql.engine.mvcc.builds.table_build import TableBuild
 from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.replication import rehearsals
 

@@ -54,8 +54,8 @@ class Orphans(EngineMachine):
         return self.engine.dictionary.table("child").foreign_keys
 
     def _orphans(self):
-        parents = {row[0] for row in self.engine.tables["parent"].rows.values()}
-        return Counter(parent for _, parent in self.engine.tables["child"].rows.values() if parent not in parents)
+        parents = {row[0] for row in self.engine.tables["parent"].rows_at().values()}
+        return Counter(parent for _, parent in self.engine.tables["child"].rows_at().values() if parent not in parents)
 
     def apply(self, index, origin, command):
         had_key, before = self._keys(), self._orphans()

@@ -51,7 +51,7 @@ class Bookings(EngineMachine):
 
     def _look(self):
         super()._look()
-        rows = self.engine.tables["booking"].rows.values() if self._is_constrained(self.engine.dictionary) else ()
+        rows = self.engine.tables["booking"].rows_at().values() if self._is_constrained(self.engine.dictionary) else ()
         for (_, room, one), (_, other_room, other) in combinations(rows, 2):
             assert room != other_room or one.upper <= other.lower or other.upper <= one.lower, "a double booking"
 

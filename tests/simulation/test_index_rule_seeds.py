@@ -53,7 +53,7 @@ class Emails(EngineMachine):
     def _is_duplicate(self, write_set):
         store = self.engine.tables["person"]
         writes = next((table.rows for table in write_set.tables if table.table_id == store.definition.id), {})
-        values = [self._lower(email) for _, email in (store.rows | writes).values()]
+        values = [self._lower(email) for _, email in (store.rows_at() | writes).values()]
         return "address" in store.indexes and any(values.count(self._lower(email)) > 1 for _, email in writes.values())
 
     def _lower(self, text):

@@ -28,7 +28,7 @@ class Notifying(EngineMachine):
 
     def _look(self):
         super()._look()
-        committed = len(self.engine.tables["number"].rows)
+        committed = self.engine.tables["number"].count()
         try:
             numbers = [int(one.payload) for one in self.queue.take()]
         except OperationalError:

@@ -90,7 +90,7 @@ class Shifts(EngineMachine):
         super()._look()
         store = self.engine.tables["shift"]
         store.check()
-        times = [began for _, began in store.rows.values()]
+        times = [began for _, began in store.rows_at().values()]
         assert not store.indexes or len(set(times)) == len(times), "a time is booked twice"
 
 

@@ -32,7 +32,7 @@ def machine():
 
         def _look(self):
             super()._look()
-            seeds = [row for row in self.engine.tables["ledger"].rows.values() if row[0] == -1]
+            seeds = [row for row in self.engine.tables["ledger"].rows_at().values() if row[0] == -1]
             assert len(seeds) == bool(self.engine.applied_position), f"seeded {len(seeds)} times"
             SeedingMachine.seeded += len(seeds)
 

@@ -59,15 +59,15 @@ class Waivers(EngineMachine):
             work(transaction, rng)
 
     def _orphans(self):
-        parents = self.engine.tables["parent"].rows
-        return Counter(parent for _, parent in self.engine.tables["child"].rows.values() if parent not in parents)
+        parents = self.engine.tables["parent"].rows_at()
+        return Counter(parent for _, parent in self.engine.tables["child"].rows_at().values() if parent not in parents)
 
     def apply(self, index, origin, command):
-        before, waived = self._orphans(), len(self.engine.tables["waived"].rows)
+        before, waived = self._orphans(), self.engine.tables["waived"].count()
         result = super().apply(index, origin, command)
         new = self._orphans() - before
         assert all(parent % 2 for parent in new), "an orphan that was not waived"
-        assert not new or len(self.engine.tables["waived"].rows) > waived, "an orphan of a checked transaction"
+        assert not new or self.engine.tables["waived"].count() > waived, "an orphan of a checked transaction"
         if getattr(result, "sqlstate", None) == "23503":
             assert any(f"=({even})" in result.detail for even in (0, 2)), "a waived value was refused"
         return result

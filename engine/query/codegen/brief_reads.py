@@ -28,8 +28,8 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
+from exdbsql.engine.query.runtime.scans import seek_each_short
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.engine.txn.short_scan import seek_each_short
 from exdbsql.schema.errors import DataError, ProgrammingError
 
 _NEWEST: Final = Reads()

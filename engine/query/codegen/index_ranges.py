@@ -1,4 +1,4 @@
-"""Generates the arguments of the functions in :mod:`exdbsql.engine.txn.short_scan` for an access path."""
+"""Generates the arguments of the functions in :mod:`exdbsql.engine.mvcc.short_scan` for an access path."""
 
 from __future__ import annotations
 
@@ -47,7 +47,8 @@ def index_range(scan: Scan, module: Module, value: Callable[[Expr], str], by_tab
     if order.may_be_null[at]:
         has_nulls = access.nulls and not (start or stop)
         if order.width == 1 and has_nulls:
-            unusual.append(f"None in {module.bind('index', index)}.buckets or {module.store(scan.table)} in {by_table}")
+            unusual.append(store.taken_code(module.bind("index", index), "None", "None"))
+            unusual.append(f"{module.store(scan.table)} in {by_table}")
         elif order.width > 1 and not has_nulls:
             null = module.bind("null", order.nulls[at])
             start, stop = (start or (null, True), stop) if order.nulls[at].is_low else (start, stop or (null, False))

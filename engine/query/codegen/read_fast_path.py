@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
 from exdbsql.engine.query.codegen.brief_reads import reads_few_rows
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
@@ -35,7 +36,6 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.index_searches import served_filters
-from exdbsql.engine.query.runtime.scans import ROW_ERRORS
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import BOOLEAN
@@ -167,6 +167,7 @@ class _LookupWriter:
         self.rows = RowsCompiler(self.module)
         self.plan = plan
         self.scan = scan
+        self.store = module.database.table(scan.table)
         self.table = self.module.store(scan.table)
         self.frame = Frame(module, module.root.lines, {scan.rel: self.module.name("row")})
         self.compiler = self.rows.streams.expressions(self.frame)
@@ -175,7 +176,7 @@ class _LookupWriter:
     def by_key(self, access: PointAccess) -> list[str]:
         key = self._key(access.key)
         return [
-            f"{self.row} = {self.table}.rows.get({key})",
+            f"{self.row} = {self.store.row_code(self.table, key)}",
             *self._changed(),
             f"if {self.table} in own:",
             f"    {self.row} = own[{self.table}].writes.get({key}, {self.row})",
@@ -205,33 +206,23 @@ class _LookupWriter:
 
     def by_value(self, access: SeekAccess) -> list[str]:
         index = self.module.index(self.scan.table, access.index)
+        value, changed = self._key(access.key), self._changed()
         if self._gives_key_alone():
-            return [
-                f"keys = {index}.buckets.get({self._key(access.key)})",
-                "if type(keys) is dict:",
-                f"    found = [({'key, ' * len(self.plan.exprs)}) for key in list(keys)]",
-                *indented(self._changed()),
-                "    return found",
-                *self._changed(),
-                f"return [] if keys is None else [({'keys, ' * len(self.plan.exprs)})]",
-            ]
-        return [
-            f"keys = {index}.buckets.get({self._key(access.key)})",
-            "if type(keys) is dict:",
-            f"    rows = list(map({self.table}.rows.get, list(keys)))",
-            *indented(self._changed()),
-            f"    return {self._many_rows()}",
-            f"{self.row} = None if keys is None else {self.table}.rows.get(keys)",
-            *self._changed(),
-            *self._one_row(),
-        ]
+            element = f"({'key, ' * len(self.plan.exprs)})"
+            several = [*changed, f"return [{element} for key in keys]"]
+            one = [*changed, f"return [] if key is None else [{element}]"]
+        else:
+            several = [f"rows = list(map({self.table}.newest, keys))", *changed, f"return {self._many_rows()}"]
+            row = self.store.row_code(self.table, "key")
+            one = [f"{self.row} = None if key is None else {row}", *changed, *self._one_row()]
+        return self.store.lookup_code(index, value, several) + one
 
     def _gives_key_alone(self) -> bool:
         """Whether the key of a row is all that is wanted: the index knows it, and need not ask the table, which would wait for memory.
 
         Only for types of which equal values are the same: a numeric key may be 1.0 in the row and 1.00 in the index.
         """
-        definition = self.module.database.table(self.scan.table).definition
+        definition = self.store.definition
         if self.scan.filters or len(definition.key_positions) != 1 or not self.plan.exprs:
             return False
         (position,) = definition.key_positions

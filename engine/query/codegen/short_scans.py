@@ -6,12 +6,13 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Any
 
+from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
 from exdbsql.engine.query.ir.plan import Plan, PointAccess, RangeAccess, Scan, SearchAccess, SeekAccess, used_rels
+from exdbsql.engine.query.runtime.scans import row_getter
 from exdbsql.engine.query.runtime.searches import Searcher
-from exdbsql.engine.txn.short_scan import SHORT_RANGE, count_short, read_short, row_getter, seek_short
 
 
 class NotShort(Exception):
@@ -79,10 +80,10 @@ class ShortScanCompiler(ScanCompiler):
                 raise NotShort
             reverse = access.reverse is not found.index.order.flipped
             bounds = f"{found.stop}, {found.start}" if reverse else f"{found.start}, {found.stop}"
-            read, where = bind("read_short", read_short), f"{found.prefix}, {bounds}, {reverse}"
+            read, where = bind("read_short", found.index.store.read_short), f"{found.prefix}, {bounds}, {reverse}"
         else:
             assert isinstance(access, SeekAccess)
-            read, where = bind("seek_short", seek_short), key_of(access.key, compiler)
+            read, where = bind("seek_short", found.index.store.seek_short), key_of(access.key, compiler)
         rows = frame.assign("rows", f"{read}({bind('index', found.index)}, {where}, {count}, snapshot, own)")
         self._give_up_if([f"{rows} is None", *([] if demand.count else [f"len({rows}) == {count}"])], frame)
         if demand.count and not demand.is_exact:
@@ -98,7 +99,8 @@ class ShortScanCompiler(ScanCompiler):
             return None
         self._give_up_if(found.unusual, frame)
         where = f"{self.module.bind('index', found.index)}, {found.prefix}, {found.start}, {found.stop}"
-        count = frame.assign("count", f"{self.module.bind('count_short', count_short)}({where}, snapshot, own)")
+        read = self.module.bind("count_short", found.index.store.count_short)
+        count = frame.assign("count", f"{read}({where}, snapshot, own)")
         self._give_up_if([f"{count} is None"], frame)
         return count
 

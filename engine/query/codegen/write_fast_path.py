@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.brief_expressions import BriefExpressions, reads_context
 from exdbsql.engine.query.codegen.brief_reads import BriefScanCompiler, reads_few_rows, with_reads
@@ -33,7 +34,6 @@ from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import Aggregate, Plan, PointAccess, Project, Scan, SeekAccess, Values, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, OnConflict, Update
-from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.row_proof import RowProof
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.lock_modes import REPLACED
@@ -351,7 +351,7 @@ class _Compiler(ChangeCompiler):
         """Lines that assign ``key`` and ``old`` for ``value`` in a unique index."""
         name = self.module.bind("index", index)
         if not self.in_transaction:
-            return [f"key = {name}.buckets.get(value)", f"old = {self.table}.rows.get(key)"]
+            return [f"(key,) = {self.table}.lookup({name}, (value,))[:1] or [None]", f"old = {self.table}.newest(key)"]
         return [
             *self.proof.unless_rebuilt(self.store),
             f"found = txn.seek_items({name}, value)",

@@ -9,7 +9,6 @@ from math import isfinite
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.scan_cache import derived
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.reads import Reads
@@ -105,7 +104,7 @@ class BatchSearch(NamedTuple):
             self.value_of,
             operand,
             lambda results: self.criterion(results, *numbers),
-            len(store.rows),
-            lambda key, make: derived(store, (self.expression, key), make),
+            store.count(),
+            lambda key, make: store.cached((self.expression, key), make),
             None if database.memory_limit is None else database.room_for_scans(),
         )

@@ -40,7 +40,7 @@ def rows_like(
     txn: Reads, index: Index | TableStore, prefix: tuple[Any, ...], pattern: str, items: bool = False
 ) -> Iterable[Any]:
     """Rows (or their items) that may match a pattern by an index; all of the table where the pattern begins with a wildcard."""
-    if isinstance(index, TableStore):
+    if not isinstance(index, Index):
         index = primary_of(index)
     start, store = literal_start(pattern), index.store
     if not start and not prefix:

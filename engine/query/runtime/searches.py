@@ -5,11 +5,11 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
+from exdbsql.engine.mvcc.inverted_scan import Branch
+from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.runtime.scans import scan_lazily
-from exdbsql.engine.txn.inverted_scan import Branch, candidates
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.engine.txn.short_scan import SHORT_RANGE
 
 _FEW_ROWS: Final = 1000
 _SHARE: Final = 2
@@ -57,16 +57,16 @@ class Searcher:
         store = self._store
         if store in own or store.changed_at > snapshot:
             return None
-        keys = candidates(self._searches(None, operands), snapshot, None, SHORT_RANGE)
+        keys = store.search(self._searches(None, operands), snapshot, None, SHORT_RANGE)
         if keys is None or len(keys) > SHORT_RANGE:
             return None
-        rows = type(keys)(filter(None, map(store.rows.get, keys)))
+        rows = type(keys)(filter(None, map(store.newest, keys)))
         return rows if store.changed_at <= snapshot else None
 
     def rows(self, reader: Reads, txn: Any, *operands: Any) -> Iterable[Any]:
         """Return rows, or items, that include all matches. `txn` supplies the settings."""
         store, branches = self._store, self._searches(txn, operands)
-        most = _FEW_ROWS + len(store.rows) // (_SHARE_UNDER_LIMIT if self._is_limited else _SHARE)
+        most = _FEW_ROWS + store.count() // (_SHARE_UNDER_LIMIT if self._is_limited else _SHARE)
         found = reader.search(store, branches, most, self._with_keys)
         if found is not None:
             return found

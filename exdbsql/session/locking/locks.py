@@ -459,7 +459,7 @@ class SessionLocks(ShortLocks):
     def _shared_reads(self, transaction: Transaction) -> ReadSet:
         reads: ReadSet = {}
         for (store, key), row in self._shared.items():
-            if store.rows.get(key) != row:
+            if store.newest(key) != row:
                 raise constraints.read_conflict(store, key, None)
             if store not in transaction.by_table or key not in transaction.by_table[store].writes:
                 reads.setdefault(store, TableReads()).keys.add(key)

@@ -102,5 +102,5 @@ class StatisticsViews:
                 row: dict[str, object] = {"relid": class_oid(store.name), "schemaname": schema, "relname": name}
                 if engine.dictionary.access.allows(self._user, ObjectKey("table", store.name), "SELECT"):
                     conflicts = self._statistics.conflicts.get(store.definition.id, 0)
-                    row |= {"n_live_tup": len(store.rows), "n_dead_tup": len(store.chains), "conflicts": conflicts}
+                    row |= {"n_live_tup": store.count(), "n_dead_tup": store.version_count(), "conflicts": conflicts}
                 yield row

@@ -90,4 +90,4 @@ def _beside(some: PrivateCatalog | None, others: PrivateCatalog | None) -> list[
 
 def _sizes(stores: Iterable[TableStore]) -> int:
     """Rough bytes of committed rows, where they are counted."""
-    return sum(sum(map(store.size_of, store.rows.values())) for store in stores if store.size_of is not None)
+    return sum(store.size for store in stores)

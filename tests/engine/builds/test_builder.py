@@ -8,10 +8,11 @@ from random import Random
 import pytest
 
 import exdbsql.engine.query.prepare  # installs the compiler of index expressions
-from exdbsql.engine.builds import pacing, slices
+from exdbsql.engine.builds import pacing
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
-from exdbsql.engine.builds.table_build import Conversion
 from exdbsql.engine.mvcc import disposal
+from exdbsql.engine.mvcc.builds import slices
+from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.operator_classes import Term
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed, succeeding
@@ -70,7 +71,7 @@ class Writer:
             writes[self.broken], self.broken = None, None
         elif rng.random() < 0.03:
             self.broken = key = rng.randrange(200, 300)
-            other = rng.choice(list(self.store.rows.values()))
+            other = rng.choice(list(self.store.rows_at().values()))
             writes[key] = (key, other[1], rng.choice((0, other[2])), None)
         self.publish(writes)
 
@@ -104,7 +105,7 @@ def rehearsed(db, writer, make):
 
 
 def content(index):
-    return [(value, sorted(index.keys(value))) for value in (*index.sorted_part, None)]
+    return [(value, sorted(index._keys(value))) for value in (*index._sorted_part, None)]
 
 
 @pytest.mark.parametrize("text", INDEXES)
@@ -123,7 +124,7 @@ def test_an_index_follows_commits(make_database, text):
         assert (index is None) == (expected is None), seed
         if index is not None:
             assert content(index) == content(expected), seed
-            assert index.gone == expected.gone
+            assert index._gone == expected._gone
             store.adopt_indexes({"i": index})
             store.check()
             for key, row in store.rows_at(reader.snapshot).items():
@@ -163,8 +164,8 @@ def test_a_converted_table_follows_commits(make_database, key):
         store, expected = rehearsed(db, writer, make), outcome(make, Builder())
         assert (store is None) == (expected is None), seed
         if store is not None:
-            assert store.rows == expected.rows, seed
-            assert {row[0] for row in store.rows.values()} == old.rows.keys() - {3, 4}
+            assert store.rows_at() == expected.rows_at(), seed
+            assert {row[0] for row in store.rows_at().values()} == old.rows_at().keys() - {3, 4}
             store.check()
 
 
@@ -178,10 +179,10 @@ def indexing(make_database):
 def test_a_completion_takes_the_entries_of_the_rehearsal(indexing):
     db, writer, make = indexing
     builds = Builds()
-    entries = make(builder=Rehearsal(builds, db.commit_lock)).entries
+    entries = make(builder=Rehearsal(builds, db.commit_lock))._entries
     writer.write()
-    assert make(builder=Completion(builds)).entries is entries
-    assert not writer.store.journals
+    assert make(builder=Completion(builds))._entries is entries
+    assert not writer.store._journals
 
 
 def test_another_recipe_gets_another_build(indexing):
@@ -189,7 +190,11 @@ def test_another_recipe_gets_another_build(indexing):
     builds = Builds()
     make(builder=Rehearsal(builds, db.commit_lock))
     made = db.dictionary.with_all(parse_ddl(f"CREATE {INDEXES[1]}"))
-    assert list(build_index(writer.store, made.indexes["i"], made, builder=Completion(builds)).sorted_part) == [0, 1, 2]
+    assert list(build_index(writer.store, made.indexes["i"], made, builder=Completion(builds))._sorted_part) == [
+        0,
+        1,
+        2,
+    ]
 
 
 def test_closing_stops_a_rehearsal_and_its_journal(indexing):
@@ -197,7 +202,7 @@ def test_closing_stops_a_rehearsal_and_its_journal(indexing):
     builds = Builds()
     with pytest.raises(AbandonedError):
         make(builder=Rehearsal(builds, db.commit_lock, builds.close))
-    assert not writer.store.journals
+    assert not writer.store._journals
 
 
 @pytest.mark.parametrize("size", [0, 16, 17, 5000])
@@ -235,7 +240,7 @@ def test_rows_that_a_table_has_adopted_are_freed_only_with_that_table(monkeypatc
     source, store = TableStore(table, 0), TableStore(table, 0)
     source.load({key: (key,) for key in range(3)})
     Builder().fill_table(store, source, Conversion(dict, True, ValueError), None)
-    rows = store.rows
+    rows = store._rows
     gc.collect()
     assert not any(container is rows for container in started)
     del store

@@ -58,7 +58,7 @@ class Cluster:
         self.nodes[-1].import_replicated(self.nodes[0].export_replicated())
 
     def rows(self, table):
-        first, *others = [node.tables[table].rows for node in self.nodes]
+        first, *others = [node.tables[table].rows_at() for node in self.nodes]
         assert all(rows == first for rows in others)
         return sorted(first.values())
 
@@ -158,7 +158,7 @@ def test_an_altered_table_is_copied_only_for_a_statement_that_uses_it(cluster):
         "ALTER TABLE t ADD n int DEFAULT 1; ALTER TABLE t ALTER n DROP DEFAULT; CREATE INDEX ON t (n)"
     )
     (altered,) = migration.catalog.altered.values()
-    assert not altered.store.rows
+    assert not altered.store.rows_at()
     assert sorted(migration.rows(migration.table("t"))) == [(1, 10, 1), (2, 20, 1)]
 
 
@@ -179,7 +179,7 @@ def test_local_rows_in_doubt_reach_their_table_under_another_id(cluster, arrival
         assert apply_prepared(origin, position, lost, is_origin=True) is None
     else:
         origin.import_replicated(other.export_replicated(), [lost])
-    assert (origin.tables["mine"].rows, origin.tables["theirs"].rows) == ({1: (1,)}, {})
+    assert (origin.tables["mine"].rows_at(), origin.tables["theirs"].rows_at()) == ({1: (1,)}, {})
 
 
 def after_restart(origin, prepared, ddl):
@@ -218,7 +218,7 @@ def test_local_rows_in_doubt_outlast_a_conflict_that_disappears(cluster, conflic
         assert apply_prepared(origin, position, restored, is_origin=True) is None
     else:
         origin.import_replicated(other.export_replicated(), [restored])
-    assert [origin.tables[name].rows for name in ("kept", "mine", "wider")] == [{1: (1,)}, {1: (1,)}, {1: (1, 5)}]
+    assert [origin.tables[name].rows_at() for name in ("kept", "mine", "wider")] == [{1: (1,)}, {1: (1,)}, {1: (1, 5)}]
 
 
 def test_local_rows_in_doubt_are_dropped_if_the_conflict_stays(cluster):
@@ -228,7 +228,7 @@ def test_local_rows_in_doubt_are_dropped_if_the_conflict_stays(cluster):
     cluster.commit(cluster.begin("CREATE INDEX i ON child (parent)", 1))
     restored = after_restart(origin, lost, lost.definitions.resolved.to_bytes())
     assert isinstance(cluster.order((origin, restored)), ConflictError)
-    assert not origin.tables["kept"].rows and not origin.tables["kept"].reserved
+    assert not origin.tables["kept"].rows_at() and not origin.tables["kept"].reserved
 
 
 def test_local_rows_of_ddl_as_text_outlast_a_conflict_that_disappears(cluster):
@@ -240,7 +240,7 @@ def test_local_rows_of_ddl_as_text_outlast_a_conflict_that_disappears(cluster):
     restored = after_restart(origin, lost, [ddl])
     cluster.commit(cluster.begin("DROP INDEX mine", 1))
     assert text_ddl.read_entry(origin, origin.applied_position + 1, 0, parts)(restored) is None
-    assert origin.tables["mine"].rows == {1: (1,)}
+    assert origin.tables["mine"].rows_at() == {1: (1,)}
 
 
 def test_a_truncated_entry_is_refused(cluster):

@@ -37,7 +37,7 @@ def opened(folder):
 def contents(storage):
     for store in storage.engine.tables.values():
         store.check()
-    return {name: sorted(map(pack, store.rows.items())) for name, store in storage.engine.tables.items()}
+    return {name: sorted(map(pack, store.rows_at().items())) for name, store in storage.engine.tables.items()}
 
 
 def stores_by_column(folder, pattern):

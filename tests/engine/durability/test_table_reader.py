@@ -8,6 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.durability import table_reader
+from exdbsql.engine.mvcc import table_scans
 from exdbsql.schema.types.codec import unpack_tuples
 
 CHANGES = [
@@ -20,8 +21,8 @@ CHANGES = [
 @pytest.mark.parametrize("key", ["", ", PRIMARY KEY (a)", ", PRIMARY KEY (b, a)"])
 @pytest.mark.parametrize(("listed", "changes"), [(-1, 10_000), (-1, 20), (10_000, 0)])
 def test_commits_between_chunks(key, listed, changes, monkeypatch):
-    monkeypatch.setattr(table_reader, "LISTED_ROWS", listed)
-    monkeypatch.setattr(table_reader, "SORTED_CHANGES", changes)
+    monkeypatch.setattr(table_scans, "LISTED_ROWS", listed)
+    monkeypatch.setattr(table_scans, "SORTED_CHANGES", changes)
     chance = random.Random(key)
 
     def change():
@@ -36,7 +37,7 @@ def test_commits_between_chunks(key, listed, changes, monkeypatch):
         engine = con.session.engine
         for number in range(15):
             transaction, store = engine.begin(read_only=True), engine.table("t")
-            expected, found = dict(store.rows), []
+            expected, found = dict(store.rows_at()), []
             for _ in range(number % 3):
                 change()
             for chunk, count in table_reader.row_chunks(transaction, store, 40, 50):
@@ -52,7 +53,7 @@ def test_commits_between_chunks(key, listed, changes, monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("key", ["", ", PRIMARY KEY (a)", ", PRIMARY KEY (b, a)"])
 def test_commits_in_another_thread(key, monkeypatch, request):
-    monkeypatch.setattr(table_reader, "LISTED_ROWS", -1)
+    monkeypatch.setattr(table_scans, "LISTED_ROWS", -1)
     interval = sys.getswitchinterval()
     request.addfinalizer(lambda: sys.setswitchinterval(interval))
     sys.setswitchinterval(1e-5)
@@ -70,7 +71,7 @@ def test_commits_in_another_thread(key, monkeypatch, request):
         engine, writer = con.session.engine, pool.submit(write)
         while not writer.done():
             with engine.commit_lock:
-                transaction, expected = engine.begin(read_only=True), sorted(engine.table("t").rows.values())
+                transaction, expected = engine.begin(read_only=True), sorted(engine.table("t").rows_at().values())
             chunks = table_reader.row_chunks(transaction, engine.table("t"), 50, 1 << 20)
             assert sorted(row for chunk, _ in chunks for row in unpack_tuples(chunk)[3]) == expected
             transaction.end()

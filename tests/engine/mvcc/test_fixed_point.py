@@ -72,7 +72,7 @@ def both(con: exdbsql.Connection, sql: str, monkeypatch: pytest.MonkeyPatch) -> 
     for _ in range(2):
         con.execute(sql).fetchall()
     integers = list(map(repr, con.execute(sql)))
-    scans = con._session.engine.tables["t"].scans  # type: ignore[attr-defined]  # the embedded kind
+    scans = con._session.engine.tables["t"]._scans  # type: ignore[attr-defined]  # the embedded kind
     return decimals, integers, 0 if scans is None else sum(made is not None for _, made, _ in scans.fixed.values())
 
 
@@ -126,7 +126,7 @@ def test_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     for _ in range(2):
         con.execute("SELECT sum(v) FROM t").fetchall()
     before = engine.scan_bytes
-    scans = engine.tables["t"].scans
+    scans = engine.tables["t"]._scans
     assert scans is not None
     (made,) = [made for _, made, _ in scans.fixed.values()]
     scans.fixed.clear()

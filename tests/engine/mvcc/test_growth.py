@@ -12,7 +12,7 @@ def test_rows_and_indexes_grow_in_different_commits(monkeypatch):
         monkeypatch.setattr(module, "LARGE_KEYS", 1024)
     database = Database(exdbsql.load_dictionary("CREATE TABLE t (id int PRIMARY KEY, a int UNIQUE, b text UNIQUE)"))
     store = database.table("t")
-    dicts = [store.rows, *(index.buckets for index in store.indexes.values())]
+    dicts = [store._rows, *(index._buckets for index in store.indexes.values())]
     grown_at = []
     for number in range(1400):
         before = list(map(getsizeof, dicts))

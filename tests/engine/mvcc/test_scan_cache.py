@@ -5,10 +5,19 @@ import gc
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.scan_cache import shared_columns, shared_rows
+from exdbsql.engine.mvcc.versions import ROWS
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
+
+
+def shared_columns(store, snapshot, positions):
+    return store.cached_columns(snapshot, positions, None, None)
+
+
+def shared_rows(store, snapshot):
+    lists = shared_columns(store, snapshot, (ROWS,))
+    return lists and lists[0]
 
 
 @pytest.fixture
@@ -103,11 +112,11 @@ def test_nothing_is_kept_while_a_commit_is_under_way(database: Database) -> None
     reader = database.begin()
     version = database.head[0] + 1
     store.changed_at = version
-    store.chains[5] = (version, store.rows[5], None, 1)
-    store.rows[5] = (5, 100, 0.0)
+    store._chains[5] = (version, store._rows[5], None, 1)
+    store._rows[5] = (5, 100, 0.0)
     assert reader.columns(store, 1)[0][5] == 2
     assert reader.scan(store)[5] == (5, 2, 2.5)
-    assert not store.scans
+    assert not store._scans
 
 
 @pytest.mark.parametrize(

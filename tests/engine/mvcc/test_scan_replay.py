@@ -94,8 +94,8 @@ def test_an_unchanged_column_is_copied_once_for_many_commits() -> None:
     second = database.begin().columns(store, 1)[0]
     assert (first[7], second[7]) == (1, 4)
     assert database.begin().columns(store, 1)[0] is second
-    assert store.scans is not None
-    assert len(store.scans.steps) == 5
+    assert store._scans is not None
+    assert len(store._scans.steps) == 5
 
 
 def test_after_many_changes_the_lists_go() -> None:
@@ -107,8 +107,8 @@ def test_after_many_changes_the_lists_go() -> None:
             transaction.update(store, 7, (7, value, 0.0))
             transaction.end_statement()
             transaction.commit()
-        assert store.scans is None
-        assert not store.scan_changes
+        assert store._scans is None
+        assert not store._scan_changes
         check(database.begin(), store)
 
 
@@ -179,7 +179,7 @@ def test_lists_count_as_memory_and_make_room_for_rows() -> None:
         transaction.insert(store, (key, 1, 1.0))
     transaction.end_statement()
     transaction.commit()
-    assert store.scans is None
+    assert store._scans is None
     check(database.begin(), store)
     assert database.stats()["memory_used"] <= database.memory_limit
     with pytest.raises(OperationalError):

@@ -102,8 +102,8 @@ def batch(start, count):
 @pytest.mark.parametrize("way", WAYS)
 def test_repeated_values_are_shared(way):
     store = WAYS[way]().table("t")
-    keys, stored = list(store.rows)[-12:], list(store.rows.values())[-12:]
-    assert len(store.rows) == COUNT
+    keys, stored = list(store.rows_at())[-12:], list(store.rows_at().values())[-12:]
+    assert store.count() == COUNT
     assert pack(stored) == pack(batch(COUNT - 12, 12))
     assert [len({id(one[at]) for one in stored}) for at in range(1, 7)] == [3] * 6
     assert all(key is one[0] for key, one in zip(keys, stored, strict=True))

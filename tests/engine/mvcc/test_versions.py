@@ -58,6 +58,6 @@ def test_keys_that_share_a_chain_share_it_when_it_is_thinned() -> None:
     for version in range(1, THIN_AT_DEPTH + 1):
         store.changed_at = version
         store.apply(store, version, {key: (key, version) for key in range(20)})
-    store.thin(lambda: [2])
-    assert len(set(map(id, store.chains.values()))) == 1 and len(links(store.chains[0])) == 2
+    store.keep_versions(0, lambda: [2])
+    assert len(set(map(id, store._chains.values()))) == 1 and len(links(store._chains[0])) == 2
     assert store.rows_at(2) == {key: (key, 2) for key in range(20)}

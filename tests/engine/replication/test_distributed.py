@@ -299,7 +299,7 @@ def test_any_order_of_exchanges_converges(seed: int) -> None:
         db = rng.choice(cluster)
         if rng.random() < 0.6:
             key = rng.randrange(4) * 3 + db.node_id
-            if rng.random() < 0.3 and key in db.tables["x"].rows:
+            if rng.random() < 0.3 and key in db.tables["x"].rows_at():
                 remove(db, "x", key)
             else:
                 put(db, "x", (key, f"{step}"))

@@ -83,7 +83,7 @@ def test_later_commits_do_not_disturb_it(source: Database, make_database: Make) 
         entry(target, position, {position: (position, 1000 + position, "later"), position + 20: None})
     apply_ddl(target, 30, "drop table pairs")
     assert all_rows(target) == all_rows(source)
-    assert not source.tables["t"].chains
+    assert not source.tables["t"]._chains
 
 
 def test_the_joined_node_reaches_the_same_verdicts(source: Database, make_database: Make) -> None:
@@ -248,7 +248,7 @@ def test_distributed_rows_follow_what_was_altered_meanwhile(
 ) -> None:
     target, origin = away_and_back(make_database, alterations)
     store = target.tables["spread"]
-    assert list(store.rows.values()) == [row] and not store.dropped
+    assert list(store.rows_at().values()) == [row] and not store.dropped
     assert store.distributed is not None and store.distributed.by_key == {1: (origin, 1)}
     assert target.origin == origin
     store.check()
@@ -259,7 +259,7 @@ def test_values_of_an_enum_type_follow_it_to_its_new_labels(make_database: Make,
     target, _ = away_and_back(make_database, "alter type mood add value 'awful' before 'sad'" + more)
     store = target.tables["felt"]
     types = store.definition.column_types
-    ((key, several, *_),) = store.rows.values()
+    ((key, several, *_),) = store.rows_at().values()
     assert repr((key, several)) == repr((types[0].parse("ok"), types[1].parse("{sad,ok}")))
     assert store.distributed is not None and list(store.distributed.by_key) == [key]
     store.check()
@@ -270,13 +270,13 @@ def test_a_table_that_was_made_anew_knows_no_former_changes(make_database: Make)
     table = "create distributed table spread (id integer primary key, v text, w text)"
     target, _ = away_and_back(make_database, f"drop table spread; {table}")
     store = target.tables["spread"]
-    assert store.distributed is not None and not store.distributed.vector and not store.rows
+    assert store.distributed is not None and not store.distributed.vector and not store.rows_at()
 
 
 @pytest.mark.parametrize(("alterations", "count"), [("add column w integer", 1), ("rename column v to w", 0)])
 def test_rows_stay_or_go_with_those_that_they_refer_to(make_database: Make, alterations: str, count: int) -> None:
     target, _ = away_and_back(make_database, "alter table parent " + alterations, has_layouts=False)
-    assert [len(target.tables[name].rows) for name in ("parent", "child", "spread")] == [count, count, 1]
+    assert [target.tables[name].count() for name in ("parent", "child", "spread")] == [count, count, 1]
 
 
 def test_rows_follow_soon_where_tables_refer_to_each_other_in_many_ways(make_database: Make) -> None:
@@ -303,7 +303,7 @@ def test_rows_whose_columns_may_have_been_renamed_are_given_up(make_database: Ma
     """The node's next change must not have the number of one that others have seen."""
     target, origin = away_and_back(make_database, alterations, has_layouts=False)
     store = target.tables["spread"]
-    assert not store.rows
+    assert not store.rows_at()
     txn = target.begin()
     txn.insert(store, (2, "two", "TWO"))
     txn.end_statement()
@@ -328,7 +328,7 @@ def test_own_rows_of_a_commit_whose_definitions_come_with_the_state(make_databas
     target.import_replicated(source.export_replicated(), [prepared] if with_the_state else [])
     target.commit_prepared_locally(prepared)
     store = target.tables["own"]
-    assert store.rows == {1: (1, "one", 5)}
+    assert store.rows_at() == {1: (1, "one", 5)}
     store.check()
 
 
@@ -349,5 +349,5 @@ def test_column_ids_of_another_cluster_are_not_trusted(make_database: Make) -> N
     reported = []
     target.on_doubtful_rows = lambda definitions, rows: reported.extend(rows)
     target.import_replicated(source.export_replicated())
-    assert not target.tables["here"].rows
-    assert [(one.fate, one.store.rows) for one in reported] == [("discarded", {1: (1, 2)})]
+    assert not target.tables["here"].rows_at()
+    assert [(one.fate, one.store.rows_at()) for one in reported] == [("discarded", {1: (1, 2)})]

@@ -50,13 +50,13 @@ class Node:
         assert not (self.exchange._pending or self.exchange._garbage or self.engine.snapshots.holders)
         for store in self.engine.tables.values():
             store.check()
-            assert not (store.reserved.keys or store.reserved.values or store.reserved.relied or store.chains)
+            assert not (store.reserved.keys or store.reserved.values or store.reserved.relied or store._chains)
 
 
 @pytest.fixture
 def pair(monkeypatch):
     monkeypatch.setattr(pieces, "PIECE_ROWS", 3)
-    monkeypatch.setattr("exdbsql.engine.txn.index_scan._SORTED_AT_ONCE", 4)
+    monkeypatch.setattr("exdbsql.engine.mvcc.index_reads._SORTED_AT_ONCE", 4)
     source, target = Node(1), Node(2)
     source.con.execute("INSERT INTO parent SELECT g, g, g % 3 FROM generate_series(1, 30) g")
     source.con.execute("INSERT INTO child SELECT g, g FROM generate_series(1, 20) g")

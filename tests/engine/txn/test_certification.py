@@ -483,7 +483,7 @@ def test_an_expression_that_fails_at_the_place_in_the_log(make_database: Make, u
     for db in cluster.nodes:
         assert apply_ddl(db, cluster.position, f"create {unique}index i on t ((1 / code))") is None
     assert cluster.order(proposal) is not None
-    assert [len(db.tables["t"].rows) for db in cluster.nodes] == [0, 0]
+    assert [db.tables["t"].count() for db in cluster.nodes] == [0, 0]
 
 
 FORMS = """
@@ -533,7 +533,7 @@ def test_short_form_and_bulk_give_the_verdicts_of_the_general_way(make_database:
         while waiting and rng.random() < len(waiting) / 16:
             verdicts[cluster.order(waiting.pop(rng.randrange(len(waiting)))) is None] += 1
         one, other = (
-            {name: (s.rows, s.touched) for name, s in db.tables.items() if name != "here"} for db in cluster.nodes
+            {name: (s.rows_at(), s.touched) for name, s in db.tables.items() if name != "here"} for db in cluster.nodes
         )
         assert one == other
     assert min(verdicts.values()) > 10
@@ -552,4 +552,4 @@ def test_an_index_with_corrected_operators_stays_unique_under_concurrent_writes(
     for proposal in proposals:
         cluster.order(proposal)
     for db in cluster.nodes:
-        assert sorted(row[2] for row in db.tables["t"].rows.values()) == sorted(set(notes))
+        assert sorted(row[2] for row in db.tables["t"].rows_at().values()) == sorted(set(notes))

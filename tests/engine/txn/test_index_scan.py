@@ -7,12 +7,13 @@ from random import Random
 import pytest
 
 import exdbsql
-from exdbsql.engine.mvcc import entries, grouped_entries, index, sorted_set, table
-from exdbsql.engine.txn import index_scan, overlay, short_scan
+from exdbsql.engine.mvcc import entries, grouped_entries, index, index_reads, overlay, short_scan, sorted_set, table
+from exdbsql.engine.txn import index_scan
 
 DDL = "CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer); CREATE INDEX t_ab ON t (a, b)"
 FILES = {
-    module.__file__ for module in (entries, grouped_entries, index, sorted_set, table, index_scan, overlay, short_scan)
+    module.__file__
+    for module in (entries, grouped_entries, index, sorted_set, table, index_reads, index_scan, overlay, short_scan)
 }
 ROWS = [(i, i % 3, i // 2 % 7 or None) for i in range(24)]
 
@@ -189,11 +190,11 @@ def test_a_queue_in_one_bucket_is_compacted(make_database, write, monkeypatch, b
     database.is_debug = False
     write(database, "t", *[(i, 1, i) for i in range(400)])
     by_a = database.tables["t"].indexes["t_a"]
-    size, old = sys.getsizeof(by_a.buckets[1]), database.begin()
+    size, old = sys.getsizeof(by_a._buckets[1]), database.begin()
     for i in range(0, 380, batch):
-        assert short_scan.seek_short(by_a, 1, 1, database.head[0], ()) == [(i, 1, i)]
+        assert by_a.store.seek_short(by_a, 1, 1, database.head[0], ()) == [(i, 1, i)]
         write(database, "t", delete=range(i, i + batch))
-    assert sys.getsizeof(by_a.buckets[1]) < size / 2
+    assert sys.getsizeof(by_a._buckets[1]) < size / 2
     assert len(list(old.seek(by_a, 1))) == 400
 
 

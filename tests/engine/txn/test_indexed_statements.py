@@ -8,9 +8,8 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc import grouped_entries, sorted_set, table
+from exdbsql.engine.mvcc import batches, grouped_entries, sorted_set, table, table_scans
 from exdbsql.engine.query.runtime import scans
-from exdbsql.engine.txn import index_scan
 from exdbsql.schema.model.dictionary import Dictionary
 
 INDEXES = [
@@ -66,7 +65,7 @@ CHANGES = [
 def test_answers_equal_those_of_sqlite(monkeypatch, seed):
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 6)
-    for module in (table, index_scan, scans):
+    for module in (table, batches, scans, table_scans):
         monkeypatch.setattr(module, "CACHED_ROWS", 7)
     rng = Random(seed)
 

@@ -114,5 +114,5 @@ def test_an_interrupted_commit_is_finished(
         for open_one in (old, start, new):
             open_one.end()
         write(db, "t", (9, "a", 90))
-        assert not t.chains
+        assert not t._chains
     assert number > 100

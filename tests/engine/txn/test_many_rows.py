@@ -81,8 +81,8 @@ def test_every_snapshot_stays_as_it_was(make_database: Make, table_rows: int, se
             assert seen(txn, db) == expected
     for txn, _ in known:
         txn.rollback()
-    assert not db.tables["t"].chains
-    assert not any(index.gone for index in db.tables["t"].indexes.values())
+    assert not db.tables["t"]._chains
+    assert not any(index._gone for index in db.tables["t"].indexes.values())
 
 
 def test_chains_that_many_rows_share_stay_short(make_database: Make) -> None:
@@ -99,20 +99,20 @@ def test_chains_that_many_rows_share_stay_short(make_database: Make) -> None:
         if version % 30 == 29:
             for txn, expected in known:
                 assert seen(txn, db) == expected
-    assert max(chain[3] for chain in t.chains.values()) <= 64
+    assert max(chain[3] for chain in t._chains.values()) <= 64
     known.pop(0)[0].rollback()
     put(db, {key: (key, "last", key, 7) for key in range(40)})
     for txn, expected in known:
         assert seen(txn, db) == expected
         txn.rollback()
-    assert not t.chains
+    assert not t._chains
 
 
 def test_a_dictionary_of_former_rows_is_no_longer_than_the_table_wants(make_database: Make) -> None:
     db = filled(make_database, 500)
     before = db.begin()
     put(db, {key: (key, "new", key, 0) for key in range(10)})
-    (former,) = {id(chain[1]): chain[1] for chain in db.tables["t"].chains.values()}.values()
+    (former,) = {id(chain[1]): chain[1] for chain in db.tables["t"]._chains.values()}.values()
     assert isinstance(former, dict)
     assert len(former) == 10, "a few rows of many are found, not copied with all others"
     before.rollback()
@@ -122,8 +122,8 @@ def test_indexes_stay_ordered_through_a_bulk_update(make_database: Make) -> None
     db = filled(make_database, 200)
     t = db.tables["t"]
     put(db, {key: (key, "other", key, 77) for key in range(200)})
-    assert list(t.primary.sorted_part) == list(t.indexes["t_code_key"].sorted_part) == list(range(200))
-    assert list(t.indexes["t_n"].sorted_part) == [77]
+    assert list(t.primary._sorted_part) == list(t.indexes["t_code_key"]._sorted_part) == list(range(200))
+    assert list(t.indexes["t_n"]._sorted_part) == [77]
     t.check()
 
 
@@ -132,7 +132,7 @@ def test_an_index_made_later_knows_the_former_values_of_rows_that_changed_togeth
     before = db.begin()
     put(db, {key: (key, "other", key, 77) for key in range(20)})
     index = build_index(db.tables["t"], db.dictionary.indexes["t_tag"], db.dictionary)
-    assert sorted(index.gone_keys("tag 3")) == [3, 10, 17]
+    assert sorted(index._gone_keys("tag 3")) == [3, 10, 17]
     before.rollback()
 
 
@@ -148,7 +148,7 @@ def test_unique_values_of_many_rows_are_looked_at_together(make_database: Make, 
     db = filled(make_database, 40)
     put(db, {key: (key, "none", None, 0) for key in range(0, 40, 9)})
     t = db.tables["t"]
-    rows = dict(t.rows)
+    rows = dict(t.rows_at())
     for _ in range(10):
         keys = chance.sample(range(60), chance.choice([7, 8, 20]))
         codes = {
@@ -190,8 +190,8 @@ def test_rows_are_out_of_the_collectors_sight(make_database: Make, count: int) -
     assert there.apply_write_set(1, 1, WriteSet.from_bytes(prepared.to_bytes()), None) is None
     assert here.apply_write_set(1, 1, prepared.write_set, prepared) is None
     for db in (here, there):
-        assert db.tables["t"].rows[3] == (3, "new", 3, 4)
-        assert not any(map(gc.is_tracked, db.tables["t"].rows.values()))
+        assert db.tables["t"].rows_at()[3] == (3, "new", 3, 4)
+        assert not any(map(gc.is_tracked, db.tables["t"].rows_at().values()))
 
 
 def test_collections_of_the_youngest_generation_do_not_put_off_the_older_ones() -> None:

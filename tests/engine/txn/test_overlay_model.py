@@ -213,8 +213,8 @@ class Overlays(RuleBasedStateMachine):
     @precondition(lambda self: not self.open)
     @invariant()
     def version_memory_is_flat(self) -> None:
-        assert not self.t.chains
-        assert not any(index.gone for index in self.t.indexes.values())
+        assert not self.t._chains
+        assert not any(index._gone for index in self.t.indexes.values())
 
 
 Overlays.TestCase.settings = settings(max_examples=60, stateful_step_count=30, deadline=None)

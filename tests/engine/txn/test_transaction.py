@@ -87,10 +87,10 @@ def test_a_snapshot_stays_as_it_was(db: Database, write: Callable[..., None]) ->
     assert [row[0] for row in before.range(t)] == [1, 2, 3]
     assert [row[2] for row in before.range(t.indexes["t_code_key"], 0, 30)] == [10, 20]
     assert before.count(t) == 3
-    assert t.chains
+    assert t._chains
     before.rollback()
-    assert not t.chains, "version memory goes back to flat"
-    assert not any(index.gone for index in t.indexes.values())
+    assert not t._chains, "version memory goes back to flat"
+    assert not any(index._gone for index in t.indexes.values())
 
 
 def test_first_committer_wins(db: Database) -> None:

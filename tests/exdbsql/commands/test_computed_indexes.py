@@ -127,5 +127,5 @@ def test_a_node_that_joins_makes_the_indexes_again(nodes: list[Database], query:
     third.import_replicated(list(nodes[0].engine.export_replicated()))
     third.tables["person"].check()
     index = third.tables["person"].indexes["person_mail"]
-    assert index.keys("a@x") == [1]
+    assert index._keys("a@x") == [1]
     assert query(nodes[2].connect(), "SELECT id FROM person WHERE lower(mail) = 'a@x' AND NOT gone") == [(1,)]

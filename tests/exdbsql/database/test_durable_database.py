@@ -434,4 +434,4 @@ def test_a_commit_whose_session_is_ended_before_it_begins_is_refused(
     monkeypatch.setattr("exdbsql.cluster.threads.callbacks.inside", [0])  # otherwise commit() omits the call
     with pytest.raises(exdbsql.InterfaceError, match="is closed"):
         con.commit()
-    assert not database.engine.table("loose").rows
+    assert not database.engine.table("loose").rows_at()

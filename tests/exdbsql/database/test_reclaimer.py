@@ -9,7 +9,7 @@ import pytest
 from exdbsql.database import reclaimer
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.txn.overlay import Overlay
+from exdbsql.engine.mvcc.overlay import Overlay
 from waiting import eventually
 
 ROWS = 300

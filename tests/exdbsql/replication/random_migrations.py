@@ -89,4 +89,4 @@ def stored_rows(database) -> dict[str, list[str]]:
     stores = [store for store in database.engine.tables.values() if store.kind.value != "REPLICATED"]
     for store in stores:
         store.check()
-    return {store.name: sorted(f"{row!r} {pack(row).hex()}" for row in store.rows.values()) for store in stores}
+    return {store.name: sorted(f"{row!r} {pack(row).hex()}" for row in store.rows_at().values()) for store in stores}

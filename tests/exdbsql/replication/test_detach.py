@@ -115,14 +115,14 @@ def test_who_changes_a_table_while_its_rows_are_put_by_uses_no_dot_twice() -> No
     put(("before", 1), ("twice", 1))
     former, kept = engine.origin, KeptTables(engine)
     kept.set_aside()
-    assert not engine.tables["x"].rows
+    assert not engine.tables["x"].rows_at()
     put(("meanwhile", 2), ("twice", 2))
     kept.bring_back(upcoming=0)
-    assert len(engine.tables["x"].rows) == 2, "the log has not come so far"
+    assert engine.tables["x"].count() == 2, "the log has not come so far"
     kept.bring_back(upcoming=1)
     store = engine.tables["x"]
     assert store.distributed is not None
-    assert sorted(store.rows.values()) == [("before", 1), ("meanwhile", 2), ("twice", 2)]
+    assert sorted(store.rows_at().values()) == [("before", 1), ("meanwhile", 2), ("twice", 2)]
     assert engine.origin != former
     assert store.distributed.vector == {former: 2, engine.origin: 2}
     assert store.distributed.by_key["before"] == (former, 1)

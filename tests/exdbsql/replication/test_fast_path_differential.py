@@ -191,7 +191,7 @@ class Cluster:
     def rows(self) -> list[Any]:
         """All that the nodes hold."""
         return [
-            {name: sorted(store.rows.items()) for name, store in database.engine.tables.items()}
+            {name: sorted(store.rows_at().items()) for name, store in database.engine.tables.items()}
             for database in self.databases
         ]
 
@@ -203,7 +203,7 @@ class Cluster:
             engine = database.engine
             assert not engine.snapshots.holders
             assert not engine.pending_reads
-            assert not any(store.reserved.keys or store.chains for store in engine.tables.values())
+            assert not any(store.reserved.keys or store._chains for store in engine.tables.values())
 
 
 def step(rng: random.Random) -> tuple[str, tuple[Any, ...]]:

@@ -167,7 +167,7 @@ def test_one_entry_has_the_effect_of_its_statements_one_by_one(database, nodes, 
     run(expected, ";".join([SETUP, *steps]))
     assert tables(origin) == tables(expected), steps
     assert tables(connected(nodes[1]))[0] == tables(expected)[0], steps
-    assert nodes[0].engine.tables["m"].rows == nodes[1].engine.tables["m"].rows
+    assert nodes[0].engine.tables["m"].rows_at() == nodes[1].engine.tables["m"].rows_at()
     with opened(tmp_path / "data") as durable:
         connection = connected(durable)
         migrate(connection, seed)

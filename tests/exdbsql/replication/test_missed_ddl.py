@@ -188,7 +188,7 @@ def test_a_prepared_commit_outlives_the_primary_key(cluster, monkeypatch, table,
         monkeypatch.undo()
         prepared = prepare(*arguments, **options)
         run(cluster.origin, f"ALTER TABLE {table} DROP {dropped}; ALTER TABLE {table} ADD n integer DEFAULT 5")
-        assert set(engine.tables[table].rows) < set(engine.tables[table].reserved.keys)
+        assert set(engine.tables[table].rows_at()) < set(engine.tables[table].reserved.keys)
         return prepared
 
     cluster.limit_level(level)

@@ -11,8 +11,8 @@ import exdbsql
 from exdbsql import api
 from exdbsql.common.address import Address
 from exdbsql.engine.builds import builder
-from exdbsql.engine.builds.build import Build
 from exdbsql.engine.ddl import altered_rows, rehearsal
+from exdbsql.engine.mvcc.builds.build import Build
 from exdbsql.replication import peer_builds, rehearsals
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import Error
@@ -134,7 +134,7 @@ def rows_of(con):
 def nothing_is_left(con):
     engine, replication = con.session.engine, con.session.coordination.database.replication
     kept = replication is not None and (replication._builds._jobs or len(replication.log._parts))
-    return not (kept or engine.rehearsals or engine.tables["large"].journals)
+    return not (kept or engine.rehearsals or engine.tables["large"]._journals)
 
 
 def phases(con):
@@ -251,7 +251,7 @@ def test_statement_timeout(alone, gate, statement):
 def test_a_rollback_ends_the_builds(alone):
     alone.execute("BEGIN")
     alone.execute("CREATE INDEX i ON large (n)")
-    assert alone.session.engine.tables["large"].journals
+    assert alone.session.engine.tables["large"]._journals
     alone.execute("ROLLBACK")
     assert nothing_is_left(alone)
 

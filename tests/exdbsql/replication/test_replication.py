@@ -387,8 +387,8 @@ def test_the_node_that_wrote_a_row_holds_what_the_others_read_from_the_log(nodes
     assert len(there) == len(values) and there == here
     assert [list(map(type, row)) for row in there] == [list(map(type, row)) for row in here]
     assert repr(there) == repr(here)
-    assert [nodes[n].engine.tables["every_type"].rows for n in (1, 2)] == [
-        nodes[0].engine.tables["every_type"].rows
+    assert [nodes[n].engine.tables["every_type"].rows_at() for n in (1, 2)] == [
+        nodes[0].engine.tables["every_type"].rows_at()
     ] * 2
 
 
@@ -407,7 +407,7 @@ def test_an_entry_that_is_not_what_was_prepared_is_read(nodes: list[Database], q
     made[1].to_bytes()
     replication._prepared[token] = made[1]
     assert replication.log.apply(engine.applied_position + 1, Origin(0, 1, 1), command) is None
-    assert list(engine.tables["t"].rows) == [1]
+    assert list(engine.tables["t"].rows_at()) == [1]
 
 
 @pytest.mark.parametrize(("nested", "made"), [(5, True), (38, True), (200, True), (400, True), (15_000, False)])

@@ -43,12 +43,12 @@ class Node:
 
     def lose_all(self) -> None:
         store = self.engine.tables["t"]
-        self.engine.publish([(store, dict.fromkeys(store.rows))], self.engine.head[1], ())
+        self.engine.publish([(store, dict.fromkeys(store.rows_at()))], self.engine.head[1], ())
         store.distributed = Dots()
 
     @property
     def keys(self) -> list[Any]:
-        return sorted(self.engine.tables["t"].rows)
+        return sorted(self.engine.tables["t"].rows_at())
 
     # the line of its desk
 

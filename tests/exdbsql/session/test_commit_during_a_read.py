@@ -63,6 +63,7 @@ def database(monkeypatch: pytest.MonkeyPatch) -> Iterator[Database]:
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)  # so that blocks split, and go
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 5)
     monkeypatch.setattr(scans, "CACHED_ROWS", 5)
+    monkeypatch.setattr("exdbsql.engine.mvcc.table_scans.CACHED_ROWS", 5)
     monkeypatch.setattr(scans, "_LAZY_SHARE", 1)
     with Database("interleaved", Engine(load_dictionary(SCHEMA))) as opened:
         yield opened

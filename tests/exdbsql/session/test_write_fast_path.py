@@ -118,7 +118,7 @@ def test_open_snapshots_see_what_was(database: Database, connection: Connection)
         assert rows(reader, "id BETWEEN 5 AND 6") == [(5, 5, "n5", 0), (6, 6, "n6", 0)]
         assert database.engine.stats()["version_chains"]["t"] == 3
     assert database.engine.stats()["version_chains"]["t"] == 0
-    assert all(not index.gone for index in database.engine.tables["t"].indexes.values())
+    assert all(not index._gone for index in database.engine.tables["t"].indexes.values())
 
 
 def test_it_makes_a_conflict_for_others(database: Database, connection: Connection) -> None:
@@ -183,7 +183,7 @@ def test_rows_do_not_concern_the_collector(database: Database, connection: Conne
     with database.connect() as other:
         other.execute(INSERT, (501, 1, "z", 1))
         other.commit()
-    assert not gc.is_tracked(database.engine.tables["t"].rows)
+    assert not gc.is_tracked(database.engine.tables["t"]._rows)
 
 
 def test_repeated_changes_need_no_transaction(connection, monkeypatch):

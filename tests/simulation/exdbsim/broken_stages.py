@@ -31,9 +31,7 @@ BUGS = {
     "preimages-are-pruned": _without_snapshot,
     "dots-are-not-allocated": lambda: patch.object(Installation, "_allocate_dots", _nothing),
     "keys-are-not-reserved": lambda: patch.object(RowMerge, "_reserve", _nothing),
-    "ships-the-newest-rows": lambda: patch.object(
-        Reads, "get_each", lambda _, store, keys: [*map(store.rows.get, keys)]
-    ),
+    "ships-the-newest-rows": lambda: patch.object(Reads, "get_each", lambda _, store, keys: [*map(store.newest, keys)]),
     "ddl-ignores-the-installation": lambda: patch.object(text_changes, "complete_installation", _nothing),
     "tasks-are-not-cancelled": lambda: patch.object(Tasks, "cancel", _nothing),
     "pieces-are-not-logged": lambda: patch.object(Redo, "staged", _nothing),

@@ -99,7 +99,7 @@ class DotLedger:
         ) -> None:
             touched = _touched(changes, dots or ())
             before = [
-                (store, key, _dots_of(store)[0].get(key), key in store.rows)
+                (store, key, _dots_of(store)[0].get(key), store.newest(key) is not None)
                 for store, keys in touched.items()
                 for key in keys
             ]
@@ -120,7 +120,7 @@ class DotLedger:
         """A row is as an engine has just published it; before, it had the dot `former`."""
         table = store.definition.id
         dot = _dots_of(store)[0].get(key)
-        row = _base(store.rows.get(key))
+        row = _base(store.newest(key))
         if dot is None or (dot == former and not made_here):
             if made_here:
                 raise Violation(f"node {node} changed {key!r} of {store.name} to {row}, and gave that no dot")
@@ -173,7 +173,7 @@ class DotLedger:
     def _known(self, node: int, store: TableStore, key: Key, dot: Dot) -> None:
         """Check 1, of a row that is there."""
         change = self._changes.get((store.definition.id, dot))
-        row = _base(store.rows.get(key))
+        row = _base(store.newest(key))
         if change is None or (change.key, change.row) != (key, row):
             raise Violation(
                 f"node {node} has {key!r} of {store.name} as {row} with the dot {self.dot(dot)}, "

@@ -329,7 +329,7 @@ class DurableExchanges(ExchangeWorld):
         expected: dict[str, tuple[Any, ...]] = {}
         for life in {life for table in tables.values() for life in table.distributed.vector}:
             table = max(tables.values(), key=lambda one: one.distributed.vector.get(life, 0))
-            for key, row in table.rows.items():
+            for key, row in table.rows_at().items():
                 if table.distributed.by_key[key][0] == life:
                     expected[key] = row
         return expected

@@ -184,9 +184,11 @@ class DurableMachine(ExchangeMachine):
     def halves(self) -> set[tuple[int, int]]:
         """Commits of which either the replicated part is there or the LOCAL one, by disk and number."""
         replicated = {
-            (disk, number) for node, disk, number in self.engine.tables["whole"].rows.values() if node == self.node_id
+            (disk, number)
+            for node, disk, number in self.engine.tables["whole"].rows_at().values()
+            if node == self.node_id
         }
-        return {one for one in replicated ^ set(self.engine.tables["part"].rows.values()) if one[0] == self._disk}
+        return {one for one in replicated ^ set(self.engine.tables["part"].rows_at().values()) if one[0] == self._disk}
 
     # ---- StateMachine ----
 

@@ -78,11 +78,11 @@ class ExchangeMachine(EngineMachine):
         for name in TABLES:
             store = self.engine.tables[name]
             width = len(store.definition.columns)
-            bent = [row for row in store.rows.values() if len(row) != width]
+            bent = [row for row in store.rows_at().values() if len(row) != width]
             assert not bent, f"{name} has {width} columns, and rows {bent}"
             for at, column in enumerate(store.definition.columns):
                 if column.name in ADDED:
-                    wrong = [row for row in store.rows.values() if row[at] != ADDED[column.name]]
+                    wrong = [row for row in store.rows_at().values() if row[at] != ADDED[column.name]]
                     assert not wrong, f"{name} has {wrong}, and {column.name} is {ADDED[column.name]} in every row"
 
     def change(self, rng: Random) -> None:

@@ -75,12 +75,12 @@ class CheckedStore(ClusterExchangeStore):
             if cost is None:
                 break
             # A row may be deleted as soon as its key is released.
-            expected = [one for one in expected if one[2] not in self._engine.tables_by_id[one[1]].rows]
+            expected = [one for one in expected if self._engine.tables_by_id[one[1]].newest(one[2]) is None]
             yield cost
         self._ledger.check(self._node, self._engine)
         for dots, table, key in expected:
             store = self._engine.tables_by_id[table]
-            if store.distributed is dots and key not in store.rows:  # else the node gave up the rows of this table
+            if store.distributed is dots and store.newest(key) is None:  # else the node gave up the rows of this table
                 raise Violation(f"{operation} was taken on node {self._node} without {key} of table {table}")
         if operation in self._open:
             del self._open[operation]

@@ -143,7 +143,7 @@ class ExchangeWorld(World):
 
         def watched(chunks: Iterator[bytes]) -> None:
             engine = machine.engine
-            before = {name: (engine.tables[name].distributed, len(engine.tables[name].rows)) for name in TABLES}
+            before = {name: (engine.tables[name].distributed, engine.tables[name].count()) for name in TABLES}
             restore(chunks)
             for name, (former, count) in before.items():
                 if engine.tables[name].distributed is not former:

@@ -111,7 +111,7 @@ class FolderDisk:
         tables = engine.tables_by_id.items()
         self._written = Written(
             {i: dict(store.distributed.vector) for i, store in tables if store.distributed is not None},
-            {i: frozenset(store.rows) for i, store in tables if store.kind is TableKind.LOCAL},
+            {i: frozenset(store.rows_at()) for i, store in tables if store.kind is TableKind.LOCAL},
             frozenset(engine.exchange.kept()),
         )
 
@@ -127,7 +127,7 @@ class FolderDisk:
                 if any(names_a_change(number, dot) for dot in lost):
                     raise Violation(f"{whose} without changes of {store.name} that were on its disk: {lost}")
         for number, keys in written.keys.items():
-            if gone := keys - engine.tables_by_id[number].rows.keys():
+            if gone := keys - engine.tables_by_id[number].rows_at().keys():
                 raise Violation(f"{whose} without rows of a LOCAL table that were on its disk: {gone}")
         prepared = engine.exchange.kept().keys()
         if forgotten := (self.promised | (written.prepared & self._prepared_last)) - prepared:

@@ -128,7 +128,7 @@ class MigrationMachine(EngineMachine):
     def _look(self) -> None:
         super()._look()
         dictionary, tables = self.engine.dictionary, self.engine.tables
-        stock, rows = dictionary.table("stock"), list(tables["stock"].rows.values())
+        stock, rows = dictionary.table("stock"), list(tables["stock"].rows_at().values())
         is_text = _is_text(dictionary)
         assert all(copy == (f"n{amount}" if is_text else amount) for _, amount, copy, _ in rows), f"lost values: {rows}"
         assert not stock.checks or all(row[1] < 50 for row in rows), f"a CHECK is violated: {rows}"
@@ -137,11 +137,11 @@ class MigrationMachine(EngineMachine):
         )
         assert "stock_amount" not in dictionary.indexes or len({row[1] for row in rows}) == len(rows), "duplicates"
         if dictionary.table("part").foreign_keys:
-            orphans = [row for row in tables["part"].rows.values() if row[1] not in tables["stock"].rows]
+            orphans = [row for row in tables["part"].rows_at().values() if row[1] not in tables["stock"].rows_at()]
             assert not orphans, f"a foreign key is violated: {orphans}"
         for name in dictionary.tables:
             if name.startswith("made_"):
-                assert list(tables[name].rows.values()) == [(1, name)], f"{name} has another table's rows"
+                assert list(tables[name].rows_at().values()) == [(1, name)], f"{name} has another table's rows"
                 (sequence,) = dictionary.sequences_of(name)
                 assert self.engine.sequences.upcoming.get(sequence.id, 1) > 1, f"{sequence.name} has lost its position"
 

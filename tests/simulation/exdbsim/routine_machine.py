@@ -44,7 +44,7 @@ class RoutineMachine(EngineMachine):
         transaction.execute_ddl(parse_ddl(text)[0])
 
     def _unwatched_rows(self) -> int:
-        return sum(not saw_trigger for _, saw_trigger in self.engine.tables["watched"].rows.values())
+        return sum(not saw_trigger for _, saw_trigger in self.engine.tables["watched"].rows_at().values())
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
         was_watched, before = self._is_watched(), self._unwatched_rows()

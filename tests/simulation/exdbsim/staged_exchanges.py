@@ -52,7 +52,7 @@ class StagedExchanges(ExchangeWorld):
 
         def watched(installation, engine, pending, first_dots):
             self._hidden[engine] = [
-                (store, key, store.rows.get(key)) for store, writes in pending.changes() for key in writes
+                (store, key, store.newest(key)) for store, writes in pending.changes() for key in writes
             ]
             self.ledger.installs(pending, first_dots)
             begin(installation, engine, pending, first_dots)

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from exdbsql.engine.builds.index_build import IndexBuild
+from exdbsql.engine.mvcc.builds.index_build import IndexBuild
 from exdbsql.engine.mvcc.inverted_index import note_changed
 from exdbsql.engine.mvcc.versions import Chain, Key
 from exdbsql.schema.base.steps import Steps

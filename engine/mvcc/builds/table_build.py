@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Any, Protocol
 
-from exdbsql.engine.builds.build import Build, Delta, Source
-from exdbsql.engine.builds.slices import time_slices
+from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
+from exdbsql.engine.mvcc.builds.slices import time_slices
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.journal import Journal, Journals
@@ -49,24 +49,27 @@ class TableBuild(Build):
     """Converted rows. They are the source of the new table's index builds.
 
     Attributes:
-        rows: by key.
         size: their estimated bytes, or 0 without `size_of`.
         disposal: frees them. Every table that adopts them shares it.
     """
 
     def __init__(self, source: Source, conversion: Conversion, size_of: Callable[[Row], int] | None) -> None:
         super().__init__(source)
-        self.rows: dict[Key, Row] = {}
+        self._rows: dict[Key, Row] = {}
         self.size = 0
         self._conversion = conversion
         self._chunks = [] if conversion.values is None else conversion.values.chunks()
         self._size_of = size_of
         self._journals = Journals()
-        self.disposal = Disposal(self.rows, len(source.rows))
+        self.disposal = Disposal(self._rows, len(source._rows))
 
-    def new_journal(self) -> Journal:
+    def _new_journal(self) -> Journal:
         """See `Source`."""
-        return self._journals.new(self.rows)
+        return self._journals.new(self._rows)
+
+    def hand_over(self, store: Any) -> None:
+        """Give the rows to a table."""
+        store._adopt_rows(self._rows, self.size, self.disposal)
 
     def continues_as(self, fresh: Build) -> bool:
         """Convert rows again if `fresh` has further chunks of values for them."""
@@ -85,7 +88,7 @@ class TableBuild(Build):
         return self._add(delta)
 
     def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:
-        rows, keeps_keys = self.rows, self._conversion.keeps_keys
+        rows, keeps_keys = self._rows, self._conversion.keeps_keys
         stays = set(delta.new_keys) if keeps_keys else set()
         for part in time_slices(len(delta.old_keys)):
             if keeps_keys:
@@ -101,7 +104,7 @@ class TableBuild(Build):
         yield from self._add(delta)
 
     def _add(self, delta: Delta) -> Steps[None]:
-        rows = self.rows
+        rows = self._rows
         for part in time_slices(len(delta.new_keys)):
             added = self._converted(delta.new_keys[part], delta.new_rows[part])
             if not self._conversion.keeps_keys:

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from exdbsql.engine.builds.build import Build, Delta, Source
-from exdbsql.engine.builds.slices import sort_in_steps, time_slices, untracked_list
+from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
+from exdbsql.engine.mvcc.builds.slices import sort_in_steps, time_slices, untracked_list
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.exclusion_index import SearchedEntries
@@ -12,7 +12,6 @@ from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.index import OUTSIDE, Gone, Index
 from exdbsql.engine.mvcc.keys import sorted_values
 from exdbsql.engine.mvcc.sorted_set import SortedBlocks
-from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Chain, Key, Row, row_before
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
@@ -41,7 +40,7 @@ class IndexBuild(Build):
         self._may_fail = may_fail
         self._is_only_ordered = index.is_primary and index.width == 1  # the rows are its hash part
         self._noted_version = -1
-        self.disposal = Disposal(self.entries, len(source.rows))
+        self.disposal = Disposal(self.entries, len(source._rows))
 
     def continues_as(self, fresh: Build) -> bool:
         """A build that has verified its rows can stand for one that need not."""
@@ -54,7 +53,7 @@ class IndexBuild(Build):
     def hand_over(self, index: Index) -> None:
         """Give the result to an index with the same definition."""
         index.adopt(self.entries, self.disposal)
-        index.gone = self.gone
+        index._gone = self.gone
         if isinstance(index, ComputedIndex) and isinstance(self._index, ComputedIndex) and self._index.failure:
             index.failure, index.is_usable = self._index.failure, False
             index.warnings = self._index.warnings
@@ -144,14 +143,16 @@ class IndexBuild(Build):
 
     def _history(self, keys: list[Key] | None) -> Steps[None]:
         """Capture the version chains of these keys, or of all, and return the steps that note their values."""
-        store, since = self.source, self._noted_version
-        if not isinstance(store, TableStore):
+        store, since = self._index.store, self._noted_version
+        if store is not self.source:
             return self._note_former_values([], [], since)
         if store.distributed is None:  # otherwise an exchange may have written under a future version
             self._noted_version = store.changed_at
         if keys is None:
-            return self._note_former_values(untracked_list(store.chains), untracked_list(store.chains.values()), since)
-        return self._note_former_values(keys, list(map(store.chains.get, keys)), since)
+            return self._note_former_values(
+                untracked_list(store._chains), untracked_list(store._chains.values()), since
+            )
+        return self._note_former_values(keys, list(map(store._chains.get, keys)), since)
 
     def _note_former_values(self, keys: list[Key], chains: list[Chain | None], since: int) -> Steps[None]:
         for part in time_slices(len(keys)):

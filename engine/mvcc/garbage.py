@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.scan_cache import forget
 from exdbsql.engine.mvcc.table import TableStore
 
 FREE_AT_ONCE: Final = 100_000
@@ -26,7 +27,7 @@ class Garbage:
         self._parts: deque[Sized] = deque()
 
     def _old_versions(self) -> list[dict[Any, Any]]:
-        return [self._store.chains, *(index.former_values() for index in self._store.indexes.values())]
+        return [self._store._chains, *(index._former_values() for index in self._store.indexes.values())]
 
     @contextmanager
     def collecting(self) -> Iterator[None]:
@@ -38,14 +39,16 @@ class Garbage:
             untrack(part)
             self._parts.append(part)
 
-    def seal(self, *containers: Sized) -> None:
+    def seal(self, writes: Sized, dots: Sized) -> None:
         """End the collection. The large containers are freed first, one per call, and their contents afterwards."""
-        self._chains = self._store.chains
-        self._parts.extendleft([*containers, *self._old_versions()])
+        if writes:  # the scan cache has recorded them out of version order
+            forget(self._store, self._store.changed_at)
+        self._chains = self._store._chains
+        self._parts.extendleft([writes, dots, *self._old_versions()])
 
     def free_some(self) -> bool:
         """Drop some references if the table has been pruned. Return whether any are left."""
-        if self._store.chains is not self._chains or not self._chains or self._store.dropped:
+        if self._store._chains is not self._chains or not self._chains or self._store.dropped:
             self._chains, freed = None, 0
             while self._parts and freed < FREE_AT_ONCE:
                 freed += len(self._parts.popleft())

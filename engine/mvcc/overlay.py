@@ -6,14 +6,16 @@ private index over a larger one. From then on, writes only log their keys, and t
 
 from collections.abc import Collection, Mapping
 from itertools import filterfalse, islice
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, keys_of_bucket
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import ALL_GROUPS, OUTSIDE, Index
 from exdbsql.engine.mvcc.sorted_set import Bound, within
-from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.table import TableStore
 
 
 class Absent:
@@ -64,7 +66,7 @@ class Overlay:
     _log: list[Key]
     skips: dict[object, Any]
 
-    def __init__(self, store: TableStore) -> None:
+    def __init__(self, store: "TableStore") -> None:
         self.store = store
         self.writes: dict[Key, Row | None] = {}
         self.rewritten = 0
@@ -167,13 +169,13 @@ class Overlay:
             for row in writes.values():
                 if row is None or (value := value_of(row)) is None or value is OUTSIDE:
                     continue
-                if prefix is not ALL_GROUPS and value[index.entries.head] != prefix:
+                if prefix is not ALL_GROUPS and value[index._entries.head] != prefix:
                     continue
                 if near or far:
                     entry = (
                         index.order.entry(value)
                         if prefix is ALL_GROUPS
-                        else index.order.entry(value)[index.entries.tail]
+                        else index.order.entry(value)[index._entries.tail]
                     )
                     if not (within(entry, far, near) if reverse else within(entry, near, far)):
                         continue

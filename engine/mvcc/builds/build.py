@@ -7,9 +7,9 @@ had when the pass began, and a pass fails exactly if that new build would fail (
 
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Any, Protocol
 
-from exdbsql.engine.builds.slices import untracked_list
+from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.steps import Steps
@@ -18,9 +18,9 @@ from exdbsql.schema.base.steps import Steps
 class Source(Protocol):
     """A table, or the result of a table build."""
 
-    rows: dict[Key, Row]
+    _rows: dict[Key, Row]
 
-    def new_journal(self) -> Journal:
+    def _new_journal(self) -> Journal:
         """Record the changes from now on, for as long as the result is referenced."""
         ...
 
@@ -29,11 +29,11 @@ class Source(Protocol):
 class FixedRows:
     """A source that never changes."""
 
-    rows: dict[Key, Row]
+    _rows: dict[Key, Row]
 
-    def new_journal(self) -> Journal:
+    def _new_journal(self) -> Journal:
         """Return a journal that stays empty."""
-        return Journal(self.rows)
+        return Journal(self._rows)
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,13 +65,13 @@ class Build(ABC):
     def is_lost(self) -> bool:
         """Whether the source has replaced its rows without telling the journal."""
         journal = self._journal
-        return journal is not None and journal.rows is not self.source.rows
+        return journal is not None and journal.rows is not self.source._rows
 
     def begin_pass(self, *, follows: bool = True) -> None:
         """Capture the rows of the next pass, while the source cannot change. Without `follows`, it is the only one."""
-        rows, journal = self.source.rows, self._journal
+        rows, journal = self.source._rows, self._journal
         if journal is None:
-            self._journal = self.source.new_journal() if follows else None
+            self._journal = self.source._new_journal() if follows else None
             delta = Delta([], [], untracked_list(rows), untracked_list(rows.values()))
             self.total = len(rows)
             self.steps = self._first_pass(delta)
@@ -98,6 +98,10 @@ class Build(ABC):
     def close(self) -> None:
         """Stop following the source."""
         self.steps = self._journal = None
+
+    @abstractmethod
+    def hand_over(self, owner: Any, /) -> None:
+        """Give the result to a table or an index of the definition that it was built for."""
 
     @abstractmethod
     def _first_pass(self, delta: Delta) -> Steps[None]:

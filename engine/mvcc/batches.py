@@ -1,0 +1,23 @@
+"""The sizes of the batches in which rows are read."""
+
+from collections.abc import Iterable
+from itertools import chain
+from typing import Final
+
+from exdbsql.engine.mvcc.storage import Storage
+from exdbsql.engine.mvcc.versions import Key, Row
+
+FIRST_BATCH: Final = 12
+GROWTH: Final = 4
+LARGEST_BATCH: Final = 1024
+
+CACHED_ROWS: Final = 512
+"""So many rows stay in the processor's cache between the passes of a bulk change."""
+
+
+def rows_of_keys(store: Storage, keys: list[Key], snapshot: int) -> Iterable[Row]:
+    """Fetch rows that `snapshot` sees, in batches that stay in the processor's cache."""
+    if len(keys) <= CACHED_ROWS:
+        return store.get_many(keys, snapshot)
+    starts = range(0, len(keys), CACHED_ROWS)
+    return chain.from_iterable(store.get_many(keys[at : at + CACHED_ROWS], snapshot) for at in starts)

@@ -1,0 +1,158 @@
+"""The storage interface: how code outside this package reads and changes the committed rows of one table.
+
+A *store* maps keys to rows and maintains the entries of the table's indexes. An `Index` argument only says which
+entries are meant. `TableStore` is the store in memory, and tests/engine/mvcc/test_storage.py is the contract.
+
+1. A snapshot is a version number. A read needs no lock and is exact, provided that its snapshot is registered
+   (:mod:`.snapshots`). A read at `NEWEST` is exact under the commit lock. Without the lock, it may see part of a commit.
+2. A commit raises `changed_at` before it changes anything. A reader may therefore read the newest state first and
+   `changed_at` second. If that is not above its snapshot, the result is valid, even for an unregistered snapshot.
+3. No result changes with later commits. A result that can be as large as the table is an iterator or an abstract
+   mapping, which a store may fill on demand.
+4. Changes are serial, under the commit lock. A store accepts any row. Constraints, conflicts and durability belong to
+   the layers above it.
+
+Index reads take a `View`, so the store merges the reader's own writes with its entries. A merge above the store would
+pass the hidden entries again in each read, and a transaction that consumes a queue would take quadratic time.
+
+A store may also offer :mod:`.shortcuts`. The interface leaves out the table's definition, its certification history
+and the accounting of memory.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+from exdbsql.engine.mvcc.builds.build import Build, Source
+from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.inverted_scan import Branch
+from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.errors import Error
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.table import TableStore
+
+NEWEST: Final = 2**62
+"""The snapshot that sees every change."""
+
+Writes = Mapping[Key, Row | None]
+"""New rows by key. None deletes a row."""
+
+Select = Callable[[Iterable[Any]], list[Any]]
+
+
+class View:
+    """A snapshot and the reader's own writes. A store may set `scan_state`, to keep data between index reads."""
+
+    __slots__ = ("by_table", "scan_state", "snapshot")
+
+    by_table: dict["TableStore", Overlay]
+    snapshot: int
+    scan_state: dict[int, Any]
+
+
+class Storage(Protocol):
+    """The rows and index entries of one table.
+
+    Attributes:
+        changed_at: the version of the last commit that has begun to change the table.
+        newest: `get` at `NEWEST`. It is an attribute, so that it can be a built-in function.
+        apply: ``apply(store, version, writes)`` changes rows and indexes, and returns the growth in estimated bytes.
+            It is an attribute, so that it can be generated.
+    """
+
+    __slots__ = ()
+
+    changed_at: int
+    newest: Callable[[Key], Row | None]
+    apply: Callable[[Any, int, Writes], int]
+
+    # Rows
+
+    def get(self, key: Key, snapshot: int) -> Row | None:
+        """Return the row of a key, or None."""
+
+    def get_many(self, keys: Collection[Key], snapshot: int = NEWEST) -> list[Any]:
+        """Return the result of `get` for each key."""
+
+    def rows_at(self, snapshot: int = NEWEST, writes: Writes | None = None) -> Mapping[Key, Row]:
+        """Return all rows, as changed by `writes`. The mapping stays valid after the snapshot has ended."""
+
+    def scan(
+        self, snapshot: int, size: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key]
+    ) -> Iterator[list[Any]]:
+        """Yield the results of `select` for batches of rows or (key, row) pairs. The first batch has `size` rows.
+
+        `select` must have no effects, because it may run twice. `key_of` returns the key of one of its results.
+        While the table is unchanged, the order is that of `rows_at`.
+        """
+
+    def export(self, snapshot: int, size: int) -> Iterator[tuple[list[Key], list[Row]]]:
+        """Yield the keys and rows in batches of at most `size`. Each step is short, whatever commits run meanwhile."""
+
+    def changed_since(self, key: Key, snapshot: int) -> bool:
+        """Whether a commit after a snapshot has changed a key."""
+
+    def changed_keys(self, snapshot: int, among: Collection[Key] | None = None) -> list[Key]:
+        """Return the keys that commits after a snapshot have changed, or those of `among` in their order."""
+
+    # Indexes
+
+    def lookup(self, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:
+        """Return the keys of the rows that have one of some distinct values. None finds NULL."""
+
+    def may_contain(self, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> bool:
+        """Return False only if no row has had one of the values from `snapshot` on. It is exact at `NEWEST`."""
+
+    def seek(self, view: View, index: Index, value: Any, with_keys: bool) -> Iterable[Any]:
+        """Return the rows, or (key, row) pairs, that have a value."""
+
+    def read_range(
+        self, view: View, index: Index, near: Bound, far: Bound, reverse: bool, with_keys: bool, size: int, last: bool
+    ) -> tuple[list[Any], Bound]:
+        """Read at least `size` rows, or (key, row) pairs, in the order of the entries from `near` towards `far`.
+
+        Return them with the next value of `near`, which is None at the end. With `last`, the caller does not continue,
+        so the result may end among the rows of one entry.
+        """
+
+    def search(self, branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int) -> list[Key] | None:
+        """Return distinct keys that include those of all matches, or None if an index may have more than `most`."""
+
+    # Estimates, whose cost does not grow with the table
+
+    def count(self) -> int:
+        """Return the exact number of newest rows."""
+
+    def distinct(self, index: Index, columns: int) -> int | None:
+        """Estimate the distinct values in the first columns of an index. None if the store does not know."""
+
+    def sample(self, size: int) -> list[Row]:
+        """Return about `size` rows. They may repeat, and may have been changed since."""
+
+    def version_count(self) -> int:
+        """Return the number of keys that have old versions."""
+
+    # Changes
+
+    def apply_again(self, version: int, writes: Writes) -> None:
+        """Finish an `apply` that was interrupted at an unknown point."""
+
+    def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
+        """Note that a commit of `count` rows was published while snapshots were open."""
+
+    def prune(self, floor: int | None) -> bool:
+        """Drop versions that no snapshot from `floor` on needs, or all for None. Return whether none are left."""
+
+    def load(self, rows: Mapping[Key, Row]) -> None:
+        """Import the rows of a table that no reader knows yet. The caller gives them up, and builds the indexes."""
+
+    def build_rows(self, source: Source, conversion: Conversion) -> Build:
+        """Return a build that fills this new table with converted rows."""
+
+    def build_index(
+        self, index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
+    ) -> Build:
+        """Return a build that fills a new index from this table or from the build of its rows (see `IndexBuild`)."""
