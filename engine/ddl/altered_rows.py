@@ -363,5 +363,5 @@ def move_writes(
     """Repeat the transaction's writes in a private table, which has only the rows that were not written."""
     moved = transaction.by_table[private] = Overlay(private)
     for key, row in own.items():
-        moved.put(key, row if row is None or change is None else change(row))
+        moved.put_many({key: row if row is None or change is None else change(row)})
     constraints.check_statement(moved, list(moved.writes), transaction.snapshot)

@@ -16,8 +16,8 @@ from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.foreign_key_actions import check_parents
 from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.engine.txn.writes.references import check_parents
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction
@@ -112,9 +112,7 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
     with using_catalog(transaction, catalog, store.definition):
         with_value = adding_value(transaction, catalog, store.definition, position)
         overlay: Overlay = transaction.by_table[store]
-        for key, row in list(overlay.writes.items()):
-            if row is not None:
-                overlay.put(key, with_value(row))
+        overlay.put_many({key: with_value(row) for key, row in overlay.writes.items() if row is not None})
         constraints.check_statement(overlay, list(overlay.writes), transaction.snapshot)
         for reference in catalog.links.outgoing.get(store, ()):
             if reference.key.is_valid:

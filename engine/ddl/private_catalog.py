@@ -22,10 +22,10 @@ from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.foreign_key_actions import check_parents
 from exdbsql.engine.txn.foreign_keys import Reference, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.sequences import UNUSED, restarted_by
+from exdbsql.engine.txn.writes.references import check_parents
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement

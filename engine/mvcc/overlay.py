@@ -17,14 +17,6 @@ from exdbsql.engine.mvcc.versions import Key, Row
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
 
-
-class Absent:
-    """The class of `ABSENT`, which stands for "this transaction has not written this key"."""
-
-
-ABSENT: Final = Absent()
-
-
 _SMALL: Final = 6
 """A buffer of up to this many keys is searched without an index."""
 
@@ -72,31 +64,31 @@ class Overlay:
         self.rewritten = 0
         self.indexed: dict[Index, OwnIndex] | None = None
 
-    def put(self, key: Key, row: Row | None) -> None:
-        """Write one key."""
-        if self.indexed:
-            self._log.append(key)
-        self.writes[key] = row
-
     def put_many(self, rows: dict[Key, Any]) -> None:
         """Write many keys. The buffer takes ownership of the dictionary."""
         if self.indexed:
             self._log += rows
         if self.writes:
+            length = len(self.writes) + len(rows)
             self.writes.update(rows)
+            self.rewritten += length - len(self.writes)
         else:
             self.writes = rows
 
-    def take_back(self, key: Key, previous: Row | None | Absent) -> None:
-        """Undo one write; `previous` is what the buffer held before it."""
+    def previous(self, keys: Collection[Key]) -> dict[Key, Row | None]:
+        """What the buffer holds for some keys."""
+        writes = self.writes
+        return {} if writes.keys().isdisjoint(keys) else {key: writes[key] for key in keys if key in writes}
+
+    def restore(self, keys: Collection[Key], previous: Mapping[Key, Row | None]) -> None:
+        """Undo `put_many`. `previous` is what the buffer held for the keys."""
         if self.indexed:
-            self._log.append(key)
+            self._log += keys
             self.skips.clear()
         self.rewritten += 1
-        if isinstance(previous, Absent):
+        for key in [key for key in keys if key not in previous]:
             self.writes.pop(key, None)
-        else:
-            self.writes[key] = previous
+        self.writes.update(previous)
 
     def _entries(self, index: Index, in_order: bool) -> Any:
         """Return the entries of the private index, after applying the writes that were logged since the last call."""

@@ -4,22 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
-from functools import cache, partial
+from functools import partial
 from sys import getsizeof
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.ddl.table_locks import locks_of_change
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.batches import compile_batch
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
-from exdbsql.engine.query.codegen.bulk import compile_bulk
-from exdbsql.engine.query.codegen.changes import assigned_columns
+from exdbsql.engine.query.codegen.change_steps import assigned_columns
 from exdbsql.engine.query.codegen.function import compile_statement, compile_stream
-from exdbsql.engine.query.codegen.inline_binding import Signature
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
-from exdbsql.engine.query.codegen.write_fast_path import compile_write
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -39,7 +37,7 @@ from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, gener
 from exdbsql.engine.query.semantics.parameters import converter
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.variables import VariableUses
-from exdbsql.engine.query.short_statements import is_restartable, is_short, may_be_short, sequence_demand
+from exdbsql.engine.query.short_statements import is_restartable, is_short, sequence_demand
 from exdbsql.engine.query.templates import Template
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.errors import ProgrammingError
@@ -48,7 +46,6 @@ from exdbsql.schema.model.search_path import Names, SearchPath, looked_up
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
-from exdbsql.schema.values import date_style
 
 T = TypeVar("T")
 
@@ -108,9 +105,6 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
     def fast_path(compiled: Callable[..., T | None], *arguments: Any) -> Lazy[T]:
         return Lazy(partial(if_valid, partial(compiled, *arguments)))
 
-    # Sessions with different DateStyles share no plans.
-    is_nested = isinstance(source.given, VariableUses)
-    signature = Signature(parsed.placeholders, context.slots[count:], count, date_style.current.get(), is_nested)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     calls_volatile = any(routine.volatility == "volatile" for routine in routines)
     returns_rows = bound.query is not None or bound.columns
@@ -138,22 +132,13 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         stream=fast_path(stream),
         bounding_stores=fast_path(_bounding_stores, bound, database),
         unbounded_columns=Lazy(partial(unbounded_columns, bound)),
-        short=cache(lambda steps: fast_path(compile_write, bound, signature, database, planner.catalog, steps).get()),
         table_locks=Lazy(
             partial(_table_locks, bound, [*context.tables.values()], locked_tables(context), database.dictionary)
         ),
-        bulk=fast_path(
-            compile_bulk,
-            None if bound.tables else bound.change,
-            parsed.placeholders,
-            context.slots,
-            count,
-            database,
-        ),
+        batch=fast_path(compile_batch, bound, len(context.slots), database),
         is_restartable=Lazy(partial(is_restartable, bound)),
         sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
         is_short=Lazy(partial(is_short, bound, database.dictionary)),
-        may_be_short=Lazy(partial(may_be_short, bound, database.dictionary)),
         size_bytes=_plan_bytes(
             source.text, function.length, len(context.slots) + len(source.values) + len(bound.columns)
         ),
@@ -229,7 +214,7 @@ def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], 
         for assigned, deletes in _effects(change):
             names = None if assigned is None else [table.columns[at].name for at in assigned]
             locks |= locks_of_change(dictionary, table, names, deletes=deletes)
-    if dictionary.sequences:  # short forms take their values without `Sequences.next`, which locks for the others
+    if dictionary.sequences:  # A statement waits for these before its snapshot. `Sequences.next` locks the others.
         locks |= {(sequence.id, ROW_EXCLUSIVE_LOCK) for sequence in sequence_demand(bound, dictionary)}
     stronger = {table for table, _ in locks}
     locks |= {(table.id, ACCESS_SHARE_LOCK) for table in read if table.id not in stronger}
@@ -251,11 +236,11 @@ def _effects(change: Change) -> list[tuple[Collection[int] | None, bool]]:
         return [(None, True)]
     match change:
         case Insert(conflict=conflict) if conflict is not None and conflict.new_row is not None:
-            return [(None, False), (assigned_columns(conflict.new_row, conflict.old_rel), False)]
+            return [(None, False), (assigned_columns(change.row, conflict.new_row, conflict.old_rel), False)]
         case Insert():
             return [(None, False)]
         case Update():
-            return [(assigned_columns(change.new_row, change.target_rel), False)]
+            return [(assigned_columns(change.row, change.new_row, change.target_rel), False)]
     return [((), True)] if isinstance(change, Delete) else [(None, True)]
 
 

@@ -9,9 +9,8 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.query.codegen.bulk import BulkChange
+from exdbsql.engine.query.batches import Batch
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
-from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Origin
 from exdbsql.engine.query.lazy import Lazy
@@ -67,11 +66,9 @@ class PreparedStatement:
         stream: the streaming form of a query, which returns an iterator.
         bounding_stores: for a query, tables whose cross product is about as large as its result at most.
         unbounded_columns: for a query, the positions at which it may build values of any size.
-        short: generates the short form of a change with the given steps, if it has one.
         table_locks: the weak locks that it takes.
-        bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
+        batch: the change for many rows of parameters, if it has such a form.
         is_short: whether it finishes quickly and never blocks.
-        may_be_short: whether it does so unless its short form gives up.
         sequence_demand: for a short change, the number of values that it takes, by sequence.
         is_restartable: whether it is a query that never blocks, and can be abandoned and run again.
         calls_routines: whether it calls a routine of the dictionary.
@@ -101,13 +98,11 @@ class PreparedStatement:
     stream: Lazy[Run] = field(repr=False, default_factory=Lazy)
     bounding_stores: Lazy[list[TableStore]] = field(repr=False, default_factory=Lazy)
     unbounded_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
-    short: Callable[[int], WriteFastPath | None] = field(repr=False, default=lambda steps: None)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
-    bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
+    batch: Lazy[Batch] = field(repr=False, default_factory=Lazy)
     is_restartable: Lazy[bool] = field(repr=False, default_factory=Lazy)
     sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
-    may_be_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
     size_bytes: int = 0
     calls_routines: bool = False
     calls_volatile: bool = False
@@ -124,7 +119,13 @@ class PreparedStatement:
 
         `params` comes from ``Bound.bind``. An error rolls back only this statement.
         """
-        return self.call(txn, params)  # type: ignore[no-any-return]  # generated code
+        start = txn.savepoint()
+        try:
+            outcome: list[tuple[Any, ...]] | int = self.call(txn, params)
+        except BaseException:
+            txn.rollback_to(start)
+            raise
+        return outcome
 
 
 class Bound(NamedTuple):

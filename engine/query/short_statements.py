@@ -1,8 +1,8 @@
 """Identifies the statements that an event loop may run in its own thread.
 
 A *short* statement finishes quickly and never blocks: it reads or changes a few rows by key. A *restartable* query
-may take long, but it never blocks, and can be abandoned at a yield point and run again. Some other changes are short
-for as long as their short form finds few rows (`may_be_short`).
+may take long, but it never blocks, and can be abandoned at a yield point and run again.
+
 As in `fast_path_eligibility`, only listed constructs are accepted. A change may call nextval; in a cluster, the
 caller must check that the node has the values (`sequence_demand`).
 """
@@ -75,9 +75,6 @@ from exdbsql.schema.model.table import ForeignKey, Sequence, Table
 MAX_ROWS: Final = 100
 """Rows of VALUES, or keys in an IN list."""
 
-_MAX_LISTED: Final = 256
-"""Keys in an IN list of a change whose short form may run in an event loop."""
-
 _PLANS: Final = (Project, Filter, OneRow, Derived, Limit, Sort, Cut, Distinct, Aggregate)
 _RESTARTABLE_PLANS: Final = (
     *_PLANS,
@@ -115,16 +112,6 @@ def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
         return False
     parts = tuple(_expressions(change, dictionary))
     return _has_few_rows(parts, dictionary) and _is_quick(parts, dictionary)
-
-
-def may_be_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
-    """Whether an UPDATE or DELETE is short unless its short form gives up, which that does at a long index range."""
-    change = bound.change
-    if bound.tables or bound.has_triggers or not isinstance(change, (Update, Delete)):
-        return False
-    parts = tuple(_expressions(change, dictionary))
-    has_long_list = any(_length(part) > _MAX_LISTED for part in walk(parts) if isinstance(part, InList))
-    return not has_long_list and not _is_referred_to(change, dictionary) and _is_quick(parts)
 
 
 def sequence_demand(bound: BoundStatement, dictionary: Dictionary) -> dict[Sequence, int]:

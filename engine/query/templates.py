@@ -82,6 +82,5 @@ def _with_parameters(
         call=arranging(sample.call),
         stream=Lazy(lambda: arranging(sample.stream.get())),
         read=Lazy(),
-        short=lambda steps: None,
-        bulk=Lazy(),
+        batch=Lazy(),
     )

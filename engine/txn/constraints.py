@@ -61,7 +61,8 @@ def unique_violation(store: TableStore, index: Index, value: Any) -> IntegrityEr
         table=store.name,
         constraint=index.name,
     )
-    return about(error, "taken", value)
+    error._taken = (value,)
+    return error
 
 
 def exclusion_violation(index: Index, value: Any, other: Any) -> IntegrityError:
@@ -73,12 +74,7 @@ def exclusion_violation(index: Index, value: Any, other: Any) -> IntegrityError:
         table=index.store.name,
         constraint=index.name,
     )
-    return about(error, "taken", other)
-
-
-def about(error: IntegrityError, state: str, value: Any) -> IntegrityError:
-    """Name the value that violates a constraint, so that a statement can wait for an open change of it."""
-    error._subject = (state, value)
+    error._taken = (other,)
     return error
 
 
@@ -186,14 +182,6 @@ def check_statement(overlay: Overlay, keys: list[Key], snapshot: int, deferred: 
     for index in overlay.store.checked_indexes:
         if index.name not in deferred:
             check_index(overlay, index, keys, snapshot)
-
-
-def evaluate_indexes(written: Mapping[Overlay, Iterable[Key]]) -> None:
-    """Raise the error of an index expression that fails for one of these rows."""
-    for overlay, keys in written.items():
-        for row in filter(None, map(overlay.writes.get, keys)):
-            for index in overlay.store.checked_indexes:
-                index.verify(row)
 
 
 def check_index(overlay: Overlay, index: Index, keys: list[Key], snapshot: int) -> None:

@@ -1,7 +1,7 @@
 """The foreign key graph, and lookups of referenced and referencing rows.
 
 DDL replaces the `ForeignKeyGraph`, and keeps the references between untouched tables. Statement checks are in
-:mod:`exdbsql.engine.txn.foreign_key_actions`, and commit checks in :mod:`exdbsql.engine.txn.foreign_key_checks`.
+:mod:`exdbsql.engine.txn.writes.references`, and commit checks in :mod:`exdbsql.engine.txn.foreign_key_checks`.
 
 Both tables of a foreign key must be of the same kind. A node that deletes a replicated row cannot know whether a LOCAL
 row on another node references it.
@@ -17,7 +17,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import has_null, value_reader
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.constraints import about, altered_table_conflict
+from exdbsql.engine.txn.constraints import altered_table_conflict
 from exdbsql.engine.txn.reads import NEWEST_READS, Reads
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.errors import ConflictError, IntegrityError, InternalError, ProgrammingError
@@ -114,17 +114,9 @@ class Reference:
 
     # What a transaction sees; ConflictError where another one has made the table anew, without the rows of this snapshot and buffer
 
-    def parent_is_seen(self, reads: Reads, value: Value) -> bool:
-        """Whether the transaction sees a referenced row with the value."""
-        _refuse_made_anew(self.parent, reads)
-        index = self.parents.index
-        wanted = self.parents.value(value)
-        if index.is_primary:
-            return reads.get(self.parent, wanted) is not None
-        return bool(reads.seek_items(index, wanted))
-
     def parent_key_seen(self, reads: Reads, value: Value) -> Key | None:
         """The key of the referenced row that the transaction sees, or None."""
+        _refuse_made_anew(self.parent, reads)
         index, wanted = self.parents.index, self.parents.value(value)
         if index.is_primary:
             return None if reads.get(self.parent, wanted) is None else wanted
@@ -174,19 +166,18 @@ class Reference:
 
     def missing_parent(self, value: Value) -> IntegrityError:
         """Return the error for a reference to a missing row."""
-        error = IntegrityError(
+        return IntegrityError(
             f'insert or update on table "{self.child.name}" violates foreign key constraint "{self.key.name}"',
             sqlstate=FOREIGN_KEY_VIOLATION,
             detail=f'Key {self._text(self.key.columns, value)} is not present in table "{self.parent.name}".',
             table=self.child.name,
             constraint=self.key.name,
         )
-        return about(error, "missing", value)
 
     def remaining_child(self, value: Value) -> IntegrityError:
         """Return the error for removing a referenced row."""
         columns = [self.parent.definition.columns[at].name for at in self.parent_positions]
-        error = IntegrityError(
+        return IntegrityError(
             f'update or delete on table "{self.parent.name}" violates foreign key constraint "{self.key.name}" '
             f'on table "{self.child.name}"',
             sqlstate=FOREIGN_KEY_VIOLATION,
@@ -194,7 +185,6 @@ class Reference:
             table=self.child.name,
             constraint=self.key.name,
         )
-        return about(error, "referenced", value)
 
     def new_child(self, value: Value) -> ConflictError:
         """Return the conflict for a concurrently added row that references a removed one."""

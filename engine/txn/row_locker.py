@@ -1,6 +1,6 @@
-"""The interface between SELECT ... FOR UPDATE and a session's row locks."""
+"""The interface between statements and a session's row locks."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
@@ -10,6 +10,11 @@ from exdbsql.engine.mvcc.versions import Key
 if TYPE_CHECKING:
     from exdbsql.engine.txn.session_sequences import OrderedSource
     from exdbsql.engine.txn.transaction import Transaction
+
+Space = tuple[Any, ...]
+
+Need = tuple[Space, Collection[Any], int]
+"""A lock space, keys in it and a mode. The second element of the space is the ID of a table."""
 
 
 class RowLocker(Protocol):
@@ -27,6 +32,31 @@ class RowLocker(Protocol):
 
     def begin_statement(self) -> None:
         """Prepare for the requests of a new statement."""
+
+    def lock(self, needs: Sequence[Need], *, waits: bool = True) -> bool:
+        """Take locks in one request. Without `waits`, return False if one is busy; earlier ones may stay."""
+
+    def lock_soon(self, needs: Sequence[Need], verify: Callable[[], None]) -> None:
+        """Take locks and then call `verify`, at the latest in `settle`. Queued locks share one round trip."""
+
+    def settle(self) -> None:
+        """Take and verify the queued locks. This must precede all that could observe their outcome."""
+
+    def end_statement(self) -> None:
+        """Call `settle`, unless an enclosing statement will."""
+
+    def reach_server(self, space: Space) -> None:
+        """Bring this node up to date with the transactions that have released locks in a space."""
+
+    def unlock(self, needs: Sequence[Need]) -> None:
+        """Release locks of the latest request."""
+
+    @property
+    def position(self) -> int:
+        """The argument for `unlock_from`."""
+
+    def unlock_from(self, position: int) -> None:
+        """Release the locks that were taken since a position."""
 
     def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
         """Lock all the rows without waiting, or return False and lock none. `skips` means SKIP LOCKED."""

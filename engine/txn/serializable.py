@@ -23,7 +23,6 @@ from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads
 from exdbsql.engine.txn.reads import primary_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.table import TableKind
 
 if TYPE_CHECKING:
@@ -260,16 +259,6 @@ class SerializableTransaction(Transaction):
         for item in items:
             add(item[0])
             yield item
-
-    def end_statement(self) -> None:
-        """As for any transaction; a unique value that was found taken is something read, too."""
-        written = [overlay.store for overlay in self._statement_keys()]
-        try:
-            super().end_statement()
-        except IntegrityError:
-            for store in written:
-                self._reads_of(store).read_all()
-            raise
 
 
 def check_reads(database: "EngineState", transaction: SerializableTransaction) -> None:

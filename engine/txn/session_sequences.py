@@ -3,8 +3,7 @@
 Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 """
 
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from uuid import UUID
@@ -75,17 +74,6 @@ class OrderedSource(Protocol):
 
     def position(self, sequence: Sequence) -> Position | None:
         """The leader's position of a sequence, or None if this node's must do."""
-
-
-class _Queue(Iterator[int]):
-    """An iterator to which values can be returned."""
-
-    def __init__(self, values: Iterable[int]) -> None:
-        self.values: deque[int] = deque()
-        self._rest = iter(values)  # placeholders have no end
-
-    def __next__(self) -> int:
-        return self.values.popleft() if self.values else next(self._rest)
 
 
 class SessionValues:
@@ -165,23 +153,6 @@ class SessionValues:
         given.former = {one: iter(values) for one, values in statement.items()}
         return given
 
-    def for_trial(self, sequence_id: int, placeholders: Iterator[int]) -> "SessionValues":
-        """Return the state for a trial run of a short statement, in which nextval gives placeholders."""
-        given = SessionValues()
-        given.path, given.locker, given.settings = self.path, self.locker, self.settings
-        given.current_user, given.session_user = self.current_user, self.session_user
-        given.is_replica = self.is_replica
-        given.host = self.host
-        given.former, given.statement = {sequence_id: placeholders}, {}
-        return given
-
-    def after_trial(self, trial: "SessionValues", sequence_id: int) -> list[int]:
-        """Make the real run reuse the UUIDs of the trial run. Return the placeholders that it took."""
-        taken = trial.statement or {}
-        if _UUIDS in taken:
-            self.former[_UUIDS] = iter(taken[_UUIDS])
-        return taken.get(sequence_id, [])
-
     def draw(self, sequence: Sequence, values: SequenceValues, log: SequenceLog | None) -> int:
         """Take and record a value for nextval. The caller has checked the privilege, and has locked the sequence."""
         sequence_id, locker = sequence.id, self.locker
@@ -209,26 +180,6 @@ class SessionValues:
             if self.statement is not None:
                 self.statement.setdefault(sequence.id, []).extend(drawn[-len(taken) :])
         return drawn
-
-    def draw_again(self, *drawn: tuple[int, int]) -> None:
-        """Undo the latest calls of `draw`, so that the next ones return the same (sequence id, value)."""
-        for sequence_id, value in reversed(drawn):
-            if self.statement is not None:
-                self.statement[sequence_id].pop()  # a rerun would use the value twice
-            queue = self.former.get(sequence_id, _NONE)
-            if not isinstance(queue, _Queue):
-                queue = self.former[sequence_id] = _Queue(queue)
-            queue.values.appendleft(value)
-
-    def repeat(self, *drawn: tuple[int, int]) -> None:
-        """Make nextval return these (sequence id, value) again, for a statement that restarts."""
-        self.former = {one: iter([value for other, value in drawn if other == one]) for one, _ in drawn}
-
-    def run_again(self) -> None:
-        """Make a statement that was undone reuse the values that it recorded."""
-        if self.statement:
-            self.former = {one: iter(values) for one, values in self.statement.items()}
-            self.statement.clear()
 
     def random_uuid(self) -> UUID:
         """gen_random_uuid(): a statement that runs again gets the same ones, as from a sequence."""

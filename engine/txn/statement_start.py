@@ -1,88 +1,97 @@
-"""Lets STABLE and IMMUTABLE routines read what their calling statement saw at its start.
+"""Shows the tables as a statement found them, while it writes, waits or calls routines.
 
-A statement that writes and may call such a routine sets `txn.statement_start`. A volatile routine clears it while it
-runs. The write buffer of a table is copied only if a routine reads the table after the statement has changed it.
+The statement's own scans and its STABLE and IMMUTABLE routines read this view. A volatile routine reads the
+transaction instead, and clears `txn.statement_start` while it runs.
 """
 
-from collections.abc import Callable, Collection, Iterator
-from typing import Any
+from collections.abc import Callable, Collection
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.txn.detached_reads import reader_of
 from exdbsql.engine.txn.transaction import Transaction
 
-UndoLog = list[tuple[Overlay, Any, Any]]
 Run = Callable[[Any, tuple[Any, ...]], Any]
+
+_FEW_WRITES: Final = 64
+"""A write buffer of this size is copied at once. A larger one is copied only if it is read after a change."""
 
 
 class StatementStart:
-    """A position in the undo log, with its snapshot."""
+    """A position in the journal, with its snapshot."""
 
     _reader: Transaction | None = None
-    _changed: frozenset[str] = frozenset()
-    _seen: tuple[tuple[UndoLog, int], ...] = ()
+    _written: frozenset[str] = frozenset()
 
     def __init__(self, txn: Transaction) -> None:
-        self._undo, self._length, self._snapshot = txn._undo, len(txn._undo), (txn.snapshot, txn.position)
+        self.snapshot, self._log_position = txn.snapshot, txn.position
+        self._journal = txn.open_journal()
+        self._start = self._examined = len(self._journal)
 
-    def has_changed(self, txn: Transaction, tables: Collection[str]) -> bool:
+    def has_written(self, tables: Collection[str]) -> bool:
         """Whether the statement or its routines have written to one of the tables."""
-        if self._changed.isdisjoint(tables):
-            logs, seen = self._logs(txn), {id(log): length for log, length in self._seen}
-            for log, start in logs:
-                self._changed |= {
-                    overlay.store.name for overlay, _, _ in _latest_first(log[seen.get(id(log), start) :])
-                }
-            self._seen = tuple((log, len(log)) for log, _ in logs)
-        return not self._changed.isdisjoint(tables)
+        if self._examined < len(self._journal):
+            self._written |= {overlay.store.name for overlay, _, _ in self._journal.writes_since(self._examined)}
+            self._examined = len(self._journal)
+        return not self._written.isdisjoint(tables)
 
-    def reader(self, txn: Transaction, tables: Collection[str]) -> Transaction:
-        """A read-only transaction that has the named tables as they were."""
-        if (reader := self._reader) is None:
-            reader = self._reader = reader_of(txn, ())
-            reader.snapshot, reader.position = self._snapshot
+    def reader(self, txn: Transaction, tables: Collection[str]) -> Any:
+        """An object with the read methods of a transaction (`Reads`), for the named tables."""
+        for store, overlay in txn.by_table.items():
+            if len(overlay.writes) > _FEW_WRITES and store.name in tables:
+                return _SharingReader(self, txn, tables)
+        return self.copy(txn, tables)
+
+    def view(self, txn: Transaction) -> Transaction:
+        """A read-only transaction with the snapshot and without writes."""
+        reader = reader_of(txn, ())
+        reader.snapshot, reader.position = self.snapshot, self._log_position
+        return reader
+
+    def copy(self, txn: Transaction, tables: Collection[str]) -> Transaction:
+        """A `view` with its own copies of the earlier writes to the tables."""
+        reader = self._reader = self._reader or self.view(txn)
         copies = {
             store: Overlay(store) for store in txn.by_table if store.name in tables and store not in reader.by_table
         }
         if copies:
             for store, copy in copies.items():
                 copy.writes = txn.by_table[store].writes.copy()
-            for log, start in self._logs(txn):
-                for overlay, keys, previous in _latest_first(log[start:]):
-                    if overlay.store in copies:
-                        for key in keys:
-                            copies[overlay.store].take_back(key, previous)
+            for overlay, keys, previous in self._journal.writes_since(self._start):
+                if overlay.store in copies:
+                    copies[overlay.store].restore(keys, previous)
             reader.by_table.update(copies)
         return reader
 
-    def _logs(self, txn: Transaction) -> list[tuple[UndoLog, int]]:
-        """The undo logs of the running routines and then that of the statement, each with its first new entry."""
-        logs, log, suspension = [], txn._undo, txn.suspension
-        while log is not self._undo and suspension is not None:
-            logs.append((log, 0))
-            suspension, log = suspension[:2]
-        return [*logs, (self._undo, self._length)]
 
+class _SharingReader:
+    """Reads the transaction's buffers until they change. Each result is a list, because a write may follow any row."""
 
-def _latest_first(entries: UndoLog) -> Iterator[tuple[Overlay, Any, Any]]:
-    """Consume a part of an undo log, with the logs of routines in it."""
-    while entries:
-        entry = entries.pop()
-        if type(entry[2]) is list:
-            entries += entry[2]
-        else:
-            yield entry
+    def __init__(self, start: StatementStart, txn: Transaction, tables: Collection[str]) -> None:
+        self.snapshot = start.snapshot
+        self._start, self._txn, self._tables = start, txn, tables
+        self._shared = start.view(txn)
+        self._shared.by_table = txn.by_table
+
+    def __getattr__(self, name: str) -> Callable[..., Any]:
+        def read(*arguments: Any, **options: Any) -> Any:
+            start, tables = self._start, self._tables
+            source = start.copy(self._txn, tables) if start.has_written(tables) else self._shared
+            found = getattr(source, name)(*arguments, **options)
+            return found if found is None or name in ("get", "count") else list(found)
+
+        return read
 
 
 def with_statement_start(call: Run) -> Run:
     """Wrap the function of a statement. One that belongs to a STABLE routine keeps the start of the caller."""
 
     def run(txn: Transaction, parameters: tuple[Any, ...]) -> Any:
-        outer = txn.statement_start
+        outer = txn.statement_start, txn.keeps_versions
         try:
-            txn.statement_start = outer or StatementStart(txn)
+            txn.statement_start, txn.keeps_versions = txn.statement_start or StatementStart(txn), True
             return call(txn, parameters)
         finally:
-            txn.statement_start = outer
+            txn.statement_start, txn.keeps_versions = outer
 
     return run

@@ -18,8 +18,8 @@ from exdbsql.schema.model.table import TableKind
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
 
-Waiver = tuple[int, Reference, list[Value]]
-"""The length of the undo log after the writes, the foreign key, and its unchecked values."""
+Waiver = tuple[Reference, list[Value]]
+"""A foreign key and its unchecked values."""
 
 
 def is_enforced(transaction: "Transaction", store: TableStore) -> bool:
@@ -32,7 +32,9 @@ def waive(transaction: "Transaction", reference: Reference, values: Iterable[Val
     if unchecked := [value for value in values if not reference.is_null(value)]:
         if transaction.waivers is None:
             transaction.waivers = []
-        transaction.waivers.append((len(transaction._undo), reference, unchecked))
+        transaction.waivers.append((reference, unchecked))
+        if transaction.journal is not None:
+            transaction.journal.append((transaction.waivers.pop,))
 
 
 def waivers_of(transaction: "Transaction", kind: TableKind | None = None) -> Waivers:
@@ -40,7 +42,7 @@ def waivers_of(transaction: "Transaction", kind: TableKind | None = None) -> Wai
     if not transaction.waivers:
         return NO_WAIVERS
     found: dict[tuple[str, str], dict[Value, None]] = {}
-    for _, reference, values in transaction.waivers:
+    for reference, values in transaction.waivers:
         if kind in (None, reference.child.kind) and reference.child.kind is not TableKind.DISTRIBUTED:
             found.setdefault(reference.name, {}).update(dict.fromkeys(values))
     return found
@@ -48,7 +50,7 @@ def waivers_of(transaction: "Transaction", kind: TableKind | None = None) -> Wai
 
 def refuse_distributed_orphans(transaction: "Transaction") -> None:
     """Raise NotSupportedError if a waived value leaves a row of a DISTRIBUTED table without its parent."""
-    for _, reference, values in transaction.waivers or ():
+    for reference, values in transaction.waivers or ():
         if reference.child.kind is TableKind.DISTRIBUTED:
             store = transaction.definitions.tables.get(reference.child_name)
             for current in () if store is None else transaction.links.outgoing.get(store, ()):
@@ -57,7 +59,7 @@ def refuse_distributed_orphans(transaction: "Transaction") -> None:
 
 
 def _refuse_orphans(transaction: "Transaction", reference: Reference, values: list[Value]) -> None:
-    missing = {value: None for value in values if not reference.parent_is_seen(transaction, value)}
+    missing = {value: None for value in values if reference.parent_key_seen(transaction, value) is None}
     for value, _, _ in reference.children_seen(transaction, missing) if missing else ():
         raise NotSupportedError(
             f'rows of DISTRIBUTED table "{reference.child_name}" cannot violate foreign key constraint '

@@ -55,6 +55,7 @@ from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.index_problems import reindex
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.writes.references import set_constraints
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.passwords import redact
@@ -280,7 +281,7 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
         if not deferred and session.block.transaction is not None:
             session.coordination.lock_deferred(session.block.transaction)
         transaction = session.enter_statement(replicated=not deferred)
-        transaction.set_constraints(names, deferred=deferred)
+        set_constraints(transaction, names, deferred=deferred)
         if not deferred and transaction.deferred_events is not None:
             if transaction.log is not None:
                 transaction.log.append(None)  # a replay would fire them again

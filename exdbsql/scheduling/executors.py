@@ -3,7 +3,6 @@
 The switch to a pool thread and back costs more than a small statement. These therefore stay in the event loop:
 
 - statements that are always short (:mod:`exdbsql.engine.query.short_statements`);
-- the short form of an UPDATE or DELETE, which gives up if it finds many rows;
 - queries that have been quick so far (:mod:`.loop_budget`);
 - BEGIN, savepoints and settings, and the end of a small transaction.
 """
@@ -24,7 +23,6 @@ from exdbsql.scheduling.time_slices import Task, TimeSlicer
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords, first_word
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.session.plans import SHORT_TEXT
 from exdbsql.session.session import Session
 
 T = TypeVar("T")
@@ -107,9 +105,6 @@ class Executor:
             if planned.is_short:
                 self.keeps_settings = True
                 return finish(run(sql, parameters, planned), argument)
-            if planned.writes and len(sql) <= SHORT_TEXT and planned.statement.may_be_short.get():
-                self.keeps_settings = True
-                return finish(run(sql, parameters, planned, self.offload_statement), argument)
             if self._forecast.may_restart(planned):
                 self.keeps_settings, rows = True, self._forecast.table_rows(planned)
                 if (answer := self._budget.run_in_loop(run, rows, sql, parameters, planned)) is not None:

@@ -1,30 +1,26 @@
 """The pipeline through which every statement of a session runs.
 
-    catch up -> plan -> privileges -> table locks -> snapshot -> run -> row locks -> log -> commit
+    catch up -> plan -> privileges -> table locks -> snapshot -> run -> commit
 
-`SessionPlans` checks privileges once for each plan. The isolation level, the lock mode and a cluster select
-the others (`TransactionModes`). *Run* has two forms. A repeated short statement first tries a function that has the
-selected row steps compiled in. If that gives up, the general form runs, which can be cancelled and reports all errors.
-
-A step that waits may find that DDL has been committed. It raises `DefinitionsChanged`, and the statement starts over.
-`run_nested` enters the pipeline again from within a statement. Routines do so through :mod:`.routines`.
+`SessionPlans` checks privileges once for each plan. *Run* calls the generated function, which takes its own row locks.
+A step before it may find that DDL has been committed. It raises `DefinitionsChanged`, and the statement is planned again.
+`run_nested` enters the pipeline from within a statement. Routines do so through :mod:`.routines`.
 """
 
-import itertools
 import operator
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from time import perf_counter
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
-from exdbsql.commands.planning.statement_cache import SMALL_BATCH, DefinitionsChanged, PlannedStatement
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.cancellation import BUSY
 from exdbsql.common.result import Answer, Parameters
-from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS, WriteFastPath
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.monitoring.statements import FAST_S
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.errors import ConflictError, Error, InterfaceError
 from exdbsql.session.forecast import Overrun
@@ -33,13 +29,15 @@ from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.plans import SessionPlans
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.streams import RowStream, Streams
+from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.commits import Committer
 from exdbsql.session.transactions.consistency import Consistency
-from exdbsql.session.transactions.read_committed import Call, follow, follow_in_routine, kept_rows, log_read, run_logged
+from exdbsql.session.transactions.read_committed import Call, follow, kept_rows, log_read, run_logged
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities, match_savepoint
 
-Offload = Callable[[Callable[[], Answer]], Answer]
+_LOCKED_ATTEMPTS: Final = 3
+"""A waiting autocommit statement keeps its locks after so many conflicts. After more, it asks for priority instead."""
 
 
 class Pipeline:
@@ -47,7 +45,7 @@ class Pipeline:
 
     Attributes:
         last_query: the text of the current or last statement.
-        running_tables: the tables of the client's statement, while its general form runs.
+        running_tables: the tables of the client's statement.
         streams: the queries whose results are computed in batches.
     """
 
@@ -69,170 +67,81 @@ class Pipeline:
         self._consistency, self._plans, self._committer, self._utilities = consistency, plans, committer, utilities
         self._database, self._engine, self._controls = locks.database, locks.database.engine, utilities.controls
         self._in_cluster = self._database.replication is not None
-        self._commits_directly = not self._in_cluster and self._database.storage is None
 
-    def run(
-        self,
-        sql: str,
-        parameters: Parameters = None,
-        planned: PlannedStatement | None = None,
-        offload: Offload | None = None,
-    ) -> Answer:
-        """Run one statement.
-
-        `planned` is its authorized plan, if the caller has just looked that up. `offload` runs the general form in
-        another thread. It must fail the transaction block if it does not start that form.
-        """
-        running, plans = self._running, self._plans
+    def run(self, sql: str, parameters: Parameters = None, planned: PlannedStatement | None = None) -> Answer:
+        """Run one statement. `planned` is its authorized plan, if the caller has just looked that up."""
+        running, timer, plans = self._running, self._timer, self._plans
         if running.thread or in_callbacks:
             if self._guard.is_reentered:
                 return self._run_reentered(sql, parameters)
             self._guard.check_may_start()
-        self.last_query = sql
-        if planned is None:
-            planned = plans.planned.get(sql)
-        if self._consistency.catches_up and sql not in self._controls:
-            self._consistency.before_planning(sql)
-        if planned is None or planned.dictionary is not plans.catalog.dictionary:
-            if sql in self._controls and not parameters:
-                return self._controls[sql](sql)
-            if type(sql) is str and (found := match_savepoint(sql)) and not parameters:
-                return self._utilities.run_savepoint(found)
-            planned = plans.of_known_shape(sql)
-            if planned is None or running.thread:
-                return self._run_general(sql, None, parameters, False, offload)
-        block, timer, usage = self._block, self._timer, planned.usage
-        modes, outcome, begun = block.modes, None, None
-        running.thread = BUSY
+        self.last_query, outer, found = sql, running.started, planned or plans.planned.get(sql)
         try:
-            timer.started = None if usage.credit > timer.untimed_above else perf_counter()
-            transaction = block.transaction
-            if modes.checks_statements:
-                if modes.only_locks and (
-                    transaction is None or transaction.is_plain and transaction.snapshot == self._engine.head[0]
-                ):
-                    locks = self._locks  # all that `_before_snapshot` would do
-                    locks.weak[planned.table_locks], locks.active = None, True
-                    if locks.contested:
-                        self._before_snapshot(planned)
-                else:
-                    self._before_snapshot(planned)
-                transaction = block.transaction
-            if transaction is None and not block.autocommitting and self._locks.losses is None:
-                transaction = begun = block.transaction = block.start()
-                if planned.dictionary is not plans.catalog.dictionary:
-                    raise DefinitionsChanged
-            if transaction is not None:
-                if (short := planned.short[modes.steps]) is not None:
-                    if transaction.is_plain and block.early is None:
-                        outcome = short(planned, parameters, transaction)
-                        if outcome is None and self._locks.outdated and transaction.log is not None:
-                            follow(block)
-                            outcome = self._repeat_short(planned, short, parameters, block.enter())
-                elif (read := planned.read) is not None and transaction.is_plain:
-                    outcome = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
-                    if modes.steps and transaction.log and outcome is not None:
-                        log_read(transaction, planned, parameters, outcome)
-            elif block.autocommitting:
-                if (read := planned.read) is not None:
-                    outcome = read(planned.literals, parameters, self._engine.head[0], ())
-                elif self._commits_directly and (modes.waits or not self._locks.guarded):
-                    short = planned.short[COMMITS | modes.steps & LOCKS]
-                    if short is not None and (outcome := short(planned, parameters, block.given_values)) is not None:
-                        self._locks.counters.commits += 1
-                    elif short is not None and modes.waits:  # a row may be locked
-                        outcome = self._run_short_alone(planned, parameters)
-                elif planned.writes:
-                    outcome = self._run_short_alone(planned, parameters)
-                if outcome is not None and self._locks.active:
-                    self._locks.end()
-        except DefinitionsChanged:
-            planned = None
-        except BaseException as problem:
-            timer.fail(sql, problem)
-            self._guard.fail(problem)
-            raise
+            started = running.started = outer or perf_counter()
+            if self._consistency.catches_up and sql not in self._controls:
+                self._consistency.before_planning(sql)
+            while True:
+                if found is None or found.dictionary is not plans.catalog.dictionary:
+                    if not isinstance(prepared := self._plan_or_run_utility(sql, parameters), PlannedStatement):
+                        return prepared
+                    found = prepared
+                try:
+                    running.thread = BUSY
+                    timer.started = started if found.usage.credit <= timer.untimed_above else None
+                    if self._block.modes.checks_statements:
+                        self._before_snapshot(found)
+                    answer = (found.read and self._read_briefly(found, parameters)) or self._run(found, parameters)
+                    timer.record(found, sql, answer)
+                    return answer
+                except Overrun:
+                    raise
+                except DefinitionsChanged:
+                    found = None
+                except BaseException as problem:
+                    timer.fail(sql, problem)
+                    self._guard.fail(problem)
+                    raise
+                finally:
+                    running.thread = running.at_rest
         finally:
-            running.thread = running.at_rest
-        if outcome is None or planned is None:
-            if begun is not None and not self._locks.position:  # invalid parameters must not open a transaction
-                block.transaction = None
-                begun.end()
-            return self._run_general(sql, planned, parameters, True, offload)
-        if planned.gives_rows:
-            count = len(outcome)
-        else:
-            count, outcome = outcome, None
-        if timer.started is not None:
-            timer.finish(planned, sql, timer.started, count)
-        else:
-            usage.credit -= 1
-            if count != 1:
-                usage.rows += count - 1
-        return planned.shape, outcome, count, None
+            running.started = outer
 
-    def _repeat_short(
-        self, planned: PlannedStatement, short: WriteFastPath, parameters: Parameters, transaction: Transaction
-    ) -> Any:
-        """After a wait, run a short form again on the new snapshot. Only the general form reuses sequence values."""
-        if planned.dictionary is not self._plans.catalog.dictionary:
-            raise DefinitionsChanged
-        if not transaction.is_plain or transaction.given_values.former:
-            return None
-        return self._locks.repeat(short, planned, parameters, transaction)
-
-    def _run_short_alone(self, planned: PlannedStatement, parameters: Parameters) -> Any:
-        """Run a short form as a transaction of its own. Return None if the general form must run."""
-        block, locks = self._block, self._locks
-        short = planned.short[block.modes.steps & LOCKS]
-        if short is None or locks.losses is not None or block.given_values.former:
-            return None
-        transaction = block.start()
-        try:
-            if planned.dictionary is not self._plans.catalog.dictionary:
-                raise DefinitionsChanged
-            locks.commits_next = True
-            outcome = short(planned, parameters, transaction) if transaction.is_plain else None
-            if outcome is None and locks.outdated:
-                transaction.refresh()
-                outcome = self._repeat_short(planned, short, parameters, transaction)
-            if outcome is not None:
-                self._committer.commit_transaction(transaction)
-            return outcome
-        except ConflictError as conflict:
-            locks.end()
-            if not locks.retries(conflict, 1):
-                raise
-            if block.modes.checks_statements:
-                self._before_snapshot(planned)
-            return None
-        finally:
-            locks.commits_next = False
-            transaction.end()
+    def _plan_or_run_utility(self, sql: str, parameters: Parameters) -> PlannedStatement | Answer:
+        """Return the plan of a text, or run a statement that has no plan."""
+        if sql in self._controls and not parameters:
+            return self._controls[sql](sql)
+        if type(sql) is str and (savepoint := match_savepoint(sql)) and not parameters:
+            return self._utilities.run_savepoint(savepoint)
+        if (planned := self._plans.of_known_shape(sql)) is not None and not self._running.thread:
+            return planned
+        self._timer.started = started = perf_counter()
+        while not isinstance(found := self._plans.prepare(sql, parameters), PlannedStatement):
+            self.running_tables = frozenset()
+            with suppress(DefinitionsChanged):
+                return self._timer.finish_utility(sql, started, self._utilities.run(sql, found, parameters))
+        return found
 
     # The steps before the snapshot
 
     def _before_snapshot(self, planned: PlannedStatement) -> None:
         """Refuse the statement or take its table locks. Under READ COMMITTED, also take its snapshot."""
         block, locks = self._block, self._locks
-        modes = block.modes
+        modes, transaction = block.modes, block.transaction
         if block.failed or modes.read_only:
             self.check_may_run(planned)
         elif self._in_cluster:
             if planned.writes_replicated:
                 locks.require_quorum()
-        elif not modes.steps:
-            modes.checks_statements = False
         else:
-            modes.only_locks = modes.waits
-        transaction = block.transaction
-        if transaction is not None and transaction.catalog is not None:
-            self.lock_weakly(planned.table_locks)
-        elif modes.waits:
-            locks.lock_weakly(planned.table_locks)
+            modes.checks_statements = modes.waits or modes.replays
+        if modes.waits:
+            if transaction is not None and transaction.catalog is not None:
+                self.lock_weakly(planned.table_locks)
+            else:
+                locks.lock_weakly(planned.table_locks)
         if self._in_cluster:
             self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
-        if transaction is not None and transaction.snapshot != self._engine.head[0] and transaction.log is not None:
+        if transaction and transaction.snapshot != self._engine.head[0] and transaction.isolation == READ_COMMITTED:
             follow(block)
         if planned.dictionary is not self._plans.catalog.dictionary:
             raise DefinitionsChanged
@@ -269,73 +178,47 @@ class Pipeline:
             if self._plans.catalog.dictionary is not dictionary:
                 raise DefinitionsChanged
 
-    # The general form
+    # The run and the commit
 
-    def _run_general(
-        self,
-        sql: str,
-        planned: PlannedStatement | None,
-        parameters: Parameters,
-        has_begun: bool,
-        offload: Offload | None,
-    ) -> Answer:
-        """Plan a statement if necessary, and run its general form. `has_begun`: `_before_snapshot` has run."""
-        if offload is not None:
-            return offload(partial(self._run_general, sql, planned, parameters, has_begun, None))
-        if not self._running.started:
-            return self._running.statement(self._run_general, sql, planned, parameters, has_begun, None)
-        timer = self._timer
-        timer.started = started = (has_begun and timer.started) or perf_counter()
-        while True:
-            try:
-                if planned is None:
-                    found, has_begun = self._plans.prepare(sql, parameters), False
-                    if not isinstance(found, PlannedStatement):
-                        self.running_tables = frozenset()
-                        return timer.finish_utility(sql, started, self._utilities.run(sql, found, parameters))
-                    planned, started = found, perf_counter()
-                answer = self._run_guarded(sql, planned, parameters, has_begun)
-                break
-            except Overrun:
-                raise
-            except DefinitionsChanged:
-                planned = None
-        usage, count = planned.usage, answer[2] if answer[3] is None else len(answer[1] or ())
-        if usage.credit <= timer.untimed_above or perf_counter() - started > FAST_S:
-            timer.finish(planned, sql, started, count)
-        else:
-            usage.credit -= 1
-            usage.rows += count - 1
-        return answer
+    def _read_briefly(self, planned: PlannedStatement, parameters: Parameters) -> Answer | None:
+        """Run the short form of a query. Return None if it declines, for example at a long index range."""
+        block, read = self._block, planned.read
+        assert read is not None
+        transaction = begun = block.transaction
+        if transaction is None and block.autocommitting:
+            rows = read(planned.literals, parameters, self._engine.head[0], ())
+            if rows is not None and self._locks.active:
+                self._locks.end()
+            return None if rows is None else (planned.shape, rows, len(rows), None)
+        if transaction is None:
+            if self._locks.losses is not None:
+                return None
+            transaction = block.transaction = block.start()
+        is_usable = transaction.is_plain and planned.dictionary is self._plans.catalog.dictionary
+        rows = read(planned.literals, parameters, transaction.snapshot, transaction.by_table) if is_usable else None
+        if rows is None:
+            if begun is None:  # Invalid parameters must not open a transaction.
+                block.transaction = None
+                transaction.end()
+            return None
+        if transaction.log:
+            log_read(transaction, planned, parameters, rows)
+        return planned.shape, rows, len(rows), None
 
-    def _run_guarded(self, sql: str, planned: PlannedStatement, parameters: Parameters, has_begun: bool) -> Answer:
-        """`ConcurrencyGuard.run_guarded`, without the copy of the caller's context variables."""
+    def _run(self, planned: PlannedStatement, parameters: Parameters) -> Answer:
+        """Bind the parameters, and execute the statement."""
         running, guard, functions = self._running, self._guard, self._database.statements.user_functions
-        if running.thread:
-            raise guard.why_not()
-        running.thread = BUSY
+        if not planned.is_short:
+            self._timer.note_wait()
         try:
-            try:
-                call = guard.in_callers_context if functions.functions or functions.aggregates else guard.in_own_context
-                planned, values = self._bind(call, planned, parameters)
-                run, running.command = planned.run, planned.shape.kind
-                if self.streams.is_enabled and not (planned.writes or planned.is_short):
-                    run = partial(self.streams.start, planned)
-                outcome = self._execute(planned, run, values, call, has_begun)
-            finally:
-                running.thread = BUSY
-        except DefinitionsChanged:
-            raise
-        except BaseException as problem:
-            self._timer.fail(sql, problem)
-            guard.fail(problem)
-            raise
+            call = guard.in_callers_context if functions.functions or functions.aggregates else guard.in_own_context
+            planned, values = self._bind(call, planned, parameters)
+            run, running.command = planned.run, planned.shape.kind
+            if not (planned.writes or planned.is_short) and self.streams.is_enabled:
+                run = partial(self.streams.start, planned)
+            outcome = self._execute(planned, run, values, call)
         finally:
-            running.thread, running.command = running.at_rest, ""
-            if self._block.given_values.former:  # left by an attempt that gave up
-                self._block.given_values.former = {}
-            if self._locks.effects:
-                self._locks.effects.clear()
+            running.thread, running.command = BUSY, ""
         if not planned.gives_rows:
             return planned.shape, None, outcome, None
         if type(outcome) is RowStream:
@@ -356,57 +239,62 @@ class Pipeline:
         self._running.shield()
         return planned, planned.bind(parameters, call)
 
-    def _execute(
+    def _execute(self, planned: PlannedStatement, call: Call, values: Any, in_context: Callable[..., Any]) -> Any:
+        """Run ``call(transaction, values)`` in the open transaction, or in one of its own.
+
+        Only that call goes through `in_context`, because a commit reads the caller's context variables.
+        """
+        block, locks = self._block, self._locks
+        self.running_tables, commits = planned.tables, block.procedure_commits
+        if locks.ordered is not None:
+            rows = None if call is planned.run or not planned.writes else len(values)
+            in_context = partial(locks.ordered.run, planned, rows, in_context)
+        try:
+            if block.autocommitting:
+                return self._execute_alone(planned, call, values, in_context)
+            transaction = block.transaction or block.enter()
+            if planned.dictionary is not self._plans.catalog.dictionary:
+                raise DefinitionsChanged
+            self._running.allow()
+            if transaction.catalog is not None:
+                transaction.note_reads(planned.read_tables)
+            if transaction.snapshot < self._engine.rebuilt_at:
+                transaction.check_tables(planned.tables)
+            if transaction.log is None:
+                outcome = in_context(call, transaction, values)
+            else:
+                outcome = in_context(run_logged, block, planned, call, values)
+            if block.early is not None and planned.writes:
+                block.early.after_statement(block.enter())  # A replay replaces the transaction.
+            self._running.shield()
+            return outcome
+        except ConflictError as conflict:
+            if block.autocommitting and planned.writes and commits == block.procedure_commits:
+                return retry(locks, conflict, partial(self._execute_again, planned, call, values, in_context, commits))
+            if locks.waits and block.transaction is not None and not planned.statement.calls_routines:
+                locks.lost(block.transaction, conflict)
+            raise
+        finally:
+            locks.effects.clear()
+
+    def _execute_again(
         self,
         planned: PlannedStatement,
         call: Call,
         values: Any,
-        in_context: Callable[..., Any] = operator.call,
-        has_begun: bool = False,
+        in_context: Callable[..., Any],
+        commits: int,
+        conflict: ConflictError,
+        conflicts: int,
     ) -> Any:
-        """Take all steps from the table locks on. An autocommit statement starts over if another commit came first.
+        if commits != self._block.procedure_commits:
+            raise conflict
+        self._before_snapshot(planned)
+        return self._execute_alone(planned, call, values, in_context, conflicts)
 
-        Only the run step is called through `in_context`, because a commit reads the caller's context variables.
-        """
-        block, locks = self._block, self._locks
-        if not locks.in_routine:
-            self.running_tables = planned.tables
-        if locks.ordered is not None:
-            rows = None if call is planned.run or not planned.writes else len(values)
-            in_context = partial(locks.ordered.run, block.given_values, planned, rows, in_context)
-        for attempt in itertools.count(1):
-            if block.modes.checks_statements and (attempt > 1 or not has_begun):
-                self._before_snapshot(planned)
-            if not block.autocommitting:
-                break
-            commits, effects = block.procedure_commits, len(locks.effects)
-            try:
-                return self._execute_alone(planned, call, values, in_context)
-            except ConflictError as conflict:
-                if not (planned.writes and commits == block.procedure_commits and locks.retries(conflict, attempt)):
-                    raise
-                locks.undo_effects(effects)
-        transaction = block.enter()
-        if planned.dictionary is not self._plans.catalog.dictionary:
-            raise DefinitionsChanged
-        self._running.allow()
-        if transaction.catalog is not None:
-            transaction.note_reads(planned.read_tables)
-        if transaction.log is not None:
-            outcome = in_context(run_logged, block, planned, call, values)
-        else:
-            transaction.check_tables(planned.tables)
-            outcome = (
-                in_context(locks.run_planned, planned, transaction, call, values, False)
-                if locks.waits and planned.writes
-                else in_context(call, transaction, values)
-            )
-        if block.early is not None and planned.writes:
-            block.early.after_statement(block.enter())  # a replay replaces the transaction
-        self._running.shield()
-        return outcome
-
-    def _execute_alone(self, planned: PlannedStatement, call: Call, values: Any, in_context: Callable[..., Any]) -> Any:
+    def _execute_alone(
+        self, planned: PlannedStatement, call: Call, values: Any, in_context: Callable[..., Any], conflicts: int = 0
+    ) -> Any:
         """Run a statement as a transaction of its own."""
         locks, running, settings = self._locks, self._running, self._committer.settings
         transaction, starts_over = self._block.start(), False
@@ -414,11 +302,7 @@ class Pipeline:
             if planned.dictionary is not self._plans.catalog.dictionary:
                 raise DefinitionsChanged
             running.allow()
-            outcome = (
-                in_context(locks.run_planned, planned, transaction, call, values, True)
-                if locks.waits and planned.writes
-                else in_context(call, transaction, values)
-            )
+            outcome = in_context(call, transaction, values)
             running.shield()
             if transaction.deferred_events is not None and transaction.is_open:
                 self._block.transaction = transaction
@@ -434,10 +318,11 @@ class Pipeline:
         except DefinitionsChanged:
             starts_over = True
             raise
-        except ConflictError:
-            if locks.waits and planned.statement.calls_routines and locks.losses is None and not locks.has_lost_locks:
-                starts_over = True  # the next attempt keeps the locks, so that the same rows cannot change again
-                locks.notifications.rollback_to(0)
+        except ConflictError as conflict:
+            if locks.waits and locks.losses is None and not locks.has_lost_locks:
+                starts_over = conflicts < _LOCKED_ATTEMPTS or planned.statement.calls_routines
+                if not starts_over:
+                    locks.lost(transaction, conflict)
             raise
         finally:
             running.thread = BUSY
@@ -456,23 +341,12 @@ class Pipeline:
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
-        self.last_query, self._timer.started, block = sql, perf_counter(), self._block
+        self.last_query, self._timer.started = sql, perf_counter()
         if self._consistency.catches_up:
             self._consistency.before_planning(sql)
         planned = self._plans.current(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
-        if (
-            0 < len(rows) <= SMALL_BATCH
-            and planned.may_run_singly
-            and not block.modes.checks_statements
-            and block.is_open
-        ):
-            try:  # an error fails the block, so separate statements are atomic too
-                return planned.shape, None, sum([self.run(sql, row)[2] for row in rows]), None
-            except (KeyboardInterrupt, SystemExit):
-                block.fail()
-                raise
         try:
             count = self.run_batch(planned, rows, planned.run_many)
         except DefinitionsChanged:
@@ -482,30 +356,31 @@ class Pipeline:
 
     def run_batch(self, planned: PlannedStatement, rows: Sequence[Any], call: Call) -> int:
         """Run `call` with a transaction and the rows as one statement. Return its row count."""
-        if self._block.modes.steps > LOCKS and not self._block.autocommitting:
-            rows = self._guard.run_guarded(lambda rows, _: kept_rows(rows), rows, None)
-        count: int = self._guard.run_guarded(partial(self._execute, planned), call, rows)
-        if not self._locks.in_routine:
-            self._locks.effects.clear()
+        count: int = self._guard.run_guarded(partial(self._run_batch, planned), call, rows)
         return count
 
-    def run_nested(self, transaction: Transaction, planned: PlannedStatement, values: tuple[Any, ...]) -> Any:
-        """Run a plan within a running statement. It sees that statement's rows, and is locked and undone with it."""
+    def _run_batch(self, planned: PlannedStatement, call: Call, rows: Sequence[Any]) -> Any:
+        if self._locks.in_routine:
+            return self.run_nested(self.enter_statement(replicated=planned.uses_replicated), planned, rows, call)
+        if self._block.modes.replays and not self._block.autocommitting:
+            rows = kept_rows(rows)
+        self._before_snapshot(planned)
+        return self._execute(planned, call, rows, operator.call)
+
+    def run_nested(
+        self, transaction: Transaction, planned: PlannedStatement, values: Any, call: Call | None = None
+    ) -> Any:
+        """Run a plan within a utility statement, or `call` in its place."""
         self.check_may_run(planned)
         self.lock_weakly(planned.table_locks)
         transaction.note_reads(planned.read_tables)
         transaction.check_tables(planned.tables)
-        call: Call = planned.statement.call
-        if planned.writes and transaction.needs is None:  # the outer statement neither locks rows nor is replayed
-            if transaction.log is not None:
-                transaction.log.append(None)
-            if self._locks.waits:
-                call = lambda transaction, values: self._locks.run(transaction, planned.statement.call, values, False)
-        return (
-            call(transaction, values)
-            if self._running.thread and not self._guard.is_reentered
-            else self._guard.run_cancellable(call, transaction, values)
-        )
+        if planned.writes and transaction.log is not None:
+            transaction.log.append(None)
+        call = call or planned.statement.call
+        if self._running.thread and not self._guard.is_reentered:
+            return call(transaction, values)
+        return self._guard.run_cancellable(call, transaction, values)
 
     def _run_reentered(self, sql: str, parameters: Parameters) -> Answer:
         """Run the statement of an EXECUTE or DECLARE in a routine."""
@@ -528,10 +403,11 @@ class Pipeline:
         """
         block = self._block
         self._consistency.before_snapshot(uses_replicated=replicated)
-        if self._locks.in_routine:
-            follow_in_routine(block.enter())
-        elif block.enter().log is not None:
-            follow(block)
+        if block.enter().isolation == READ_COMMITTED:
+            if self._locks.in_routine:  # A conflict ends the outermost statement.
+                block.enter().refresh()
+            else:
+                follow(block)
         self._plans.follow_ddl()
         return block.enter()  # a replay replaces the transaction
 
@@ -543,7 +419,7 @@ class Pipeline:
             if self._locks.ordered is None:
                 change(transaction)
             else:
-                self._locks.ordered.run(block.given_values, None, None, change, transaction)
+                self._locks.ordered.run(None, None, change, transaction)
             if is_first and transaction.catalog is not None:
                 transaction.has_unlisted_reads = False
             if autocommitting:

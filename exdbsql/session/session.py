@@ -454,8 +454,9 @@ class Session:
             block.modes.refresh()
         self.consistency.refresh(self.settings)
         block.locks.refresh(self.settings)
-        if block.transaction is not None:
+        if block.transaction is not None and block.transaction.takes_locks != block.locks.waits:
             block.transaction.takes_locks = block.locks.waits
+            block.transaction.log = [None] if block.modes.replays and not block.autocommitting else None
         self.timer.refresh()
         if (style := self.settings.date_style()) != self.date_style:
             self._guard.use_date_style(style)

@@ -81,11 +81,16 @@ class StatementTimer:
         return not self._log_s
 
     def note_wait(self) -> None:
-        """Time a statement that has begun to wait for a lock."""
+        """Time a statement that may take long."""
         self.started = self.started or perf_counter()
 
-    def finish(self, planned: PlannedStatement, sql: str, started: float, rows: int) -> None:
-        """Record a successful call whose execution began at `started`. This inlines `Usage.add` and `end`."""
+    def record(self, planned: PlannedStatement, sql: str, answer: Answer) -> None:
+        """Record a successful call. This inlines `Usage.add` and `end`."""
+        started, rows = self.started, answer[2] if answer[3] is None else len(answer[1] or ())
+        if started is None:
+            planned.usage.credit -= 1
+            planned.usage.rows += rows - 1
+            return
         now = self.ended = perf_counter()
         seconds, usage = now - started, planned.usage
         if usage.is_removed:
@@ -98,11 +103,11 @@ class StatementTimer:
             usage.shortest, usage.longest = min(usage.shortest, seconds), max(usage.longest, seconds)
         if usage.credit <= 0 and seconds < FAST_S and usage.timed >= TIMED_FIRST:
             usage.set_credit(CREDIT, seconds)
-        block, received = self._block, self.started or started
+        block = self._block
         if block.transaction is not None and not block.started:
-            block.started = received
-        if now - received >= self._slow_s:
-            self._add_slow(sql, now - received)
+            block.started = started
+        if seconds >= self._slow_s:
+            self._add_slow(sql, seconds)
 
     def finish_many(self, planned: PlannedStatement, sql: str, calls: int, rows: int) -> None:
         """Record a batch as one call for each row of parameters."""

@@ -8,6 +8,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 SCHEMA = """
 CREATE TABLE r (id integer PRIMARY KEY);
@@ -29,10 +30,10 @@ def changed(database: Database, *changes: tuple[str, tuple[int, ...] | int]) -> 
     transaction = database.begin()
     for table, what in changes:
         if isinstance(what, int):
-            transaction.delete(database.tables[table], what)
+            writing(transaction).delete(database.tables[table], what)
         else:
-            transaction.insert(database.tables[table], what)
-        transaction.end_statement()
+            writing(transaction).insert(database.tables[table], what)
+        writing(transaction).end_statement()
     return transaction
 
 

@@ -8,6 +8,7 @@ import pytest
 from exdbsql.engine.database import Database
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 MakeDatabase = Callable[..., Database]
 
@@ -33,12 +34,12 @@ def write() -> Callable[..., None]:
         for row in rows:
             key = store.key_of(row) if store.key_of else None
             if key is not None and transaction.get(store, key) is not None:
-                transaction.update(store, key, row)
+                writing(transaction).update(store, key, row)
             else:
-                transaction.insert(store, row)
+                writing(transaction).insert(store, row)
         for key in delete:
-            transaction.delete(store, key)
-        transaction.end_statement()
+            writing(transaction).delete(store, key)
+        writing(transaction).end_statement()
         transaction.commit()
 
     return write_rows

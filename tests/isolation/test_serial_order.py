@@ -19,6 +19,7 @@ from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 DDL = """
 create table t (id integer primary key, tag integer, n integer);
@@ -56,29 +57,29 @@ def do(database: Database, txn: Transaction, step: Step) -> Any:
             row = (args[0], args[1], args[2])
             there = txn.get(t, args[0])
             if there is None:
-                txn.insert(t, row)
+                writing(txn).insert(t, row)
             else:
-                txn.update(t, args[0], row)
-            txn.end_statement()
+                writing(txn).update(t, args[0], row)
+            writing(txn).end_statement()
             return there
         case "move":
             if txn.get(t, args[0]) is None or txn.get(t, args[1]) is not None:
                 return "no"
-            txn.update(t, args[0], (args[1], 0, 0))
-            txn.end_statement()
+            writing(txn).update(t, args[0], (args[1], 0, 0))
+            writing(txn).end_statement()
             return "yes"
         case "delete":
             if txn.get(t, args[0]) is None:
                 return "no"
-            txn.delete(t, args[0])
-            txn.end_statement()
+            writing(txn).delete(t, args[0])
+            writing(txn).end_statement()
             return "yes"
         case "claim":
             mark = txn.savepoint()
             try:
                 if txn.get(u, args[0]) is None:
-                    txn.insert(u, (args[0], args[1]))
-                    txn.end_statement()
+                    writing(txn).insert(u, (args[0], args[1]))
+                    writing(txn).end_statement()
             except IntegrityError:
                 txn.rollback_to(mark)
                 return "taken"

@@ -1,483 +1,301 @@
-"""Generates code for INSERT, UPDATE and DELETE.
+"""Generates the code of every INSERT, UPDATE, DELETE and MERGE.
 
-All rows are computed before the first is written, so a statement never sees its own changes. Each new row is checked
-against NOT NULL and CHECK before it is written. The table's own code checks unique and foreign keys
-(:mod:`exdbsql.engine.txn.table_code`).
+    UPDATE, DELETE, MERGE:  find -> lock -> recheck -> compute -> BEFORE -> check -> write -> AFTER
+    INSERT:                 compute -> BEFORE -> check -> write -> lock the keys -> AFTER
+
+A step that is off emits nothing (:mod:`.change_steps`). The rows are written together after their loop, unless a later
+row can depend on an earlier one. The steps from *write* on are calls into :mod:`exdbsql.engine.txn.writes`.
 """
 
-from __future__ import annotations
+from collections.abc import Sequence
 
-from collections.abc import Callable, Sequence
-
-from exdbsql.engine.query.codegen.fast_path_eligibility import is_column, is_harmless
+from exdbsql.engine.query.codegen import change_steps as steps
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.part_order import parts_in_order
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
+from exdbsql.engine.query.codegen.row_checks import row_checks
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.ir.plan import (
-    CteScan,
-    Plan,
-    PointAccess,
-    Scan,
-    Values,
-    output_columns,
-    provided_rels,
-    used_rels,
-    walk,
-)
+from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
+from exdbsql.engine.query.codegen.target_rows import TargetRows
+from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
+from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import Plan, Values, holds_plan, output_columns
 from exdbsql.engine.query.ir.statements import (
     BoundStatement,
     Change,
-    CheckedRow,
     Delete,
     Insert,
     Merge,
-    MergeWhen,
     OnConflict,
-    Returning,
     Update,
     as_tuple,
+    events_of,
 )
-from exdbsql.engine.txn.lock_needs import key_columns
-from exdbsql.engine.txn.table_code import free_columns
-from exdbsql.schema.base.lock_modes import FOR_UPDATE, NO_KEY_UPDATE, PROBE
+from exdbsql.engine.query.ir.volatility import differs_per_row, is_volatile
+from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS
+from exdbsql.engine.txn.writes.statement import Target
+from exdbsql.schema.base.lock_modes import PROBE, UPDATED
 
 
-def is_by_key(source: Plan) -> bool:
-    """Whether a plan gives one row at most, by its key."""
-    return isinstance(source, Scan) and isinstance(source.access, PointAccess)
+class StatementCompiler:
+    """Compiles a statement with its common tables.
 
+    Attributes:
+        is_observed: see :func:`.change_steps.is_observed`.
+        has_state: whether the function has a `Statement` in its variable ``statement``.
+    """
 
-def assigned_columns(new_row: Sequence[Expr], old_rel: int) -> frozenset[int]:
-    """The positions at which a new row may differ from the row of relation `old_rel`."""
-    return frozenset(at for at, value in enumerate(new_row) if not is_column(value, old_rel, at))
+    def __init__(self, module: Module, rows: RowsCompiler, bound: BoundStatement) -> None:
+        self.module, self.rows, self.bound = module, rows, bound
+        changes = bound.changes
+        self.is_observed = steps.is_observed(bound, module.database)
+        self.has_state = self.is_observed or len(changes) > 1 or steps.has_final_steps(changes[0], module.database)
 
-
-def is_one_row(source: Plan) -> bool:
-    """Whether a plan is a VALUES list of one row."""
-    return isinstance(source, Values) and len(source.rows) == 1
-
-
-def reads_tables(clauses: object) -> bool:
-    """Whether parts of a change read a table, directly or through a common table."""
-    return any(isinstance(node, (Scan, CteScan)) for node in walk(as_tuple(clauses)))
-
-
-class ChangeCompiler:
-    """Compiles one statement that changes a table."""
-
-    def __init__(self, module: Module, rows: RowsCompiler) -> None:
-        self.module = module
-        self.rows = rows
-        self.frame = module.root
-        self.writes: list[str] = []
-        self.is_only_change = False
-        self._bound = BoundStatement("")
-
-    def compile(self, bound: BoundStatement) -> str:
-        """Add the statement's lines and return the source of its result.
-
-        All parts of the statement are evaluated before anything is written.
-        """
-        self._bound = bound
-        self.is_only_change = len(bound.changes) == 1
-        only = None if bound.tables else bound.change
-        if only is not None and reads_tables(only.returning):
-            only = None  # RETURNING must read the tables before the write.
-        if isinstance(only, Insert) and is_one_row(only.source):
-            return self._insert_row(only)
-        if isinstance(only, (Update, Delete)) and is_by_key(only.source):
-            return self._change_row(only)
-        if any(isinstance(change, Insert) and reads_tables(change.conflict) for change in bound.changes):
-            use_statement_reads(self.module, bound)  # ON CONFLICT runs between the writes.
-        result = self._parts(self._change) if only is None else self._change(only)
-        self.frame.lines += self.writes
-        self.frame.add("txn.end_statement()")
-        return result
-
-    def _parts(self, emit: Callable[[Change], str]) -> str:
-        """Compile the common tables and the main statement, and return the variable of the result."""
+    def compile(self) -> str:
+        """Add the statement's lines, and return the variable of its result."""
+        module, bound, frame = self.module, self.bound, self.module.root
+        if self.is_observed or steps.reads_after_writes(bound):
+            use_statement_reads(module, bound)
+        compilers = {id(change): _ChangeCompiler(self, change) for change in bound.changes}
+        if bound.change is not None:
+            compilers[id(bound.change)].begin()
         result = ""
-        for number, part in parts_in_order(self._bound):
-            if number is None:
-                code = self.rows.rows(part, self.frame) if isinstance(part, Plan) else emit(part)
-                result = code if code.isidentifier() else self.frame.assign("result", code)
+        for number, part in parts_in_order(bound, frees_keys_first=not self.is_observed):
+            if number is None and isinstance(part, Plan):
+                result = frame.assign("result", self.rows.rows(part, frame))
+            elif number is None:
+                result = compilers[id(part)].run()
             elif isinstance(part, Plan):
                 self.rows.define_common_table(number, part)
             else:
-                first = len(self.writes)
-                self.module.common_tables[number] = self.frame.assign(f"cte_{number}", emit(part))
-                if result and isinstance(part, (Update, Delete)):
-                    # Released programs may insert a key that an unread part frees. PostgreSQL raises 23505.
-                    self.writes = self.writes[first:] + self.writes[:first]
+                compilers[id(part)].begin()
+                module.common_tables[number] = compilers[id(part)].run()
+        if self.has_state:
+            frame.lines[:] = self._with_state([*frame.lines, "statement.finish()"])
+        frame.lines += ["if txn.takes_locks or txn.bytes_bound:", "    txn.end_statement()"]
         return result
 
-    # A statement that changes at most one row cannot see its own changes, so it needs no intermediate lists.
+    def _with_state(self, lines: list[str]) -> list[str]:
+        bound, bind = self.bound, self.module.bind
+        if not (self.is_observed or bound.has_triggers):
+            return ["statement = Statement(txn)", *lines]
+        reached = [one for change in bound.changes if change.row.firing for one in change.row.firing.reached]
+        relations = {one.table.name: compile_triggers(one, self.module.database) for one in reached}
+        names = bind("names", tuple(change.row.table.name for change in bound.changes))
+        triggers = bind("reached", relations) if bound.has_triggers else None
+        return [f"with Statement(txn, {triggers}, {names}) as statement:", *indented(lines)]
 
-    def _insert_row(self, change: Insert) -> str:
-        assert isinstance(change.source, Values)
-        values, table, conflict = change.source.rows[0], change.row.table, change.conflict
-        store = self.module.store(table.name)
-        self._fold_only_for_subqueries((values, *(conflict and conflict.new_row or ())))
-        lines = self._new_row(change.row, values, self.frame)
-        insert = [f"txn.insert({store}, row)", "txn.end_statement()"]
-        if conflict is None:
-            lines += insert
-        else:
-            old, excluded, key = self.module.name("old"), self.module.name("excluded"), self.module.name("key")
-            arbiters = self.module.bind("arbiters", tuple(k.name for k in conflict.arbiters))
-            if conflict.arbiters == (table.primary_key,):
-                lines += [f"{key} = {self._key_of(change.row)}", f"{old} = {self._get(table.name, key)}"]
-                insert = [f"note_arbiters(txn, {store}, {arbiters})", *self._write(change.row, key, "None", "row")]
-            else:
-                lines.append(f"{key}, {old} = find_conflict(txn, {store}, {arbiters}, row) or (None, None)")
-            skip = f"return {'[]' if change.returning else 0}"
-            body = Frame(self.module, [f"{excluded} = row"], {conflict.old_rel: old, conflict.excluded_rel: excluded})
-            body.add(f"lock_conflicting(txn, {store}, {key}, {self._conflict_mode(change.row, conflict)})")
-            if conflict.condition is not None:
-                body.add(f"if not ({self.rows.streams.expressions(body).true(conflict.condition)}):")
-                body.add(f"    {skip}")
-            update = [skip]
-            if conflict.new_row is not None:
-                update = self._replace_row(change.row, key, conflict.old_rel, conflict.new_row, body)
-            lines += [f"if {old} is None:", *indented(insert), "else:", *indented(body.lines + update)]
-            if change.returning is not None and change.returning.marks_updates:
-                lines.append(f"row = (*row, 0 if {old} is None else 1)")
-        self.frame.lines += lines
-        return self._row_result(change, "row")
 
-    def _change_row(self, change: Update | Delete) -> str:
-        scan = change.source
-        assert isinstance(scan, Scan) and isinstance(scan.access, PointAccess)
-        self._fold_only_for_subqueries((scan.filters, change.new_row if isinstance(change, Update) else ()))
-        self.module.scanned[scan.rel] = scan.table
-        found = self._get(scan.table, self._key(scan.access.key))
-        old = self.rows.streams.variable(scan.rel, scan.alias, self.frame)
-        compiler = self.rows.streams.expressions(self.frame)
-        unmatched = " or ".join([f"{old} is None", *(f"not ({compiler.true(test)})" for test in scan.filters)])
-        lines = [f"{old} = {found}", f"if {unmatched}:", f"    return {'[]' if change.returning else 0}"]
-        if isinstance(change, Update):
-            lines += self._replace_row(change.row, self._key(change.key), scan.rel, change.new_row, self.frame)
-        else:
-            lines += self._write(change.row, self._key(change.key), old, "None")
-        self.frame.lines += lines
-        return self._row_result(change, "row" if isinstance(change, Update) else old)
+class _ChangeCompiler:
+    """Compiles one change to a loop. Its variables ``key``, ``old`` and ``row`` describe the current row."""
 
-    def _fold_only_for_subqueries(self, expressions: object) -> None:
-        self.module.folds = any(isinstance(part, Plan) for part in walk(expressions))
+    def __init__(self, statement: StatementCompiler, change: Change) -> None:
+        module, firing = statement.module, change.row.firing
+        self.statement, self.change = statement, change
+        self.module, self.rows, self.frame = module, statement.rows, module.root
+        self.store = "None" if change.row.is_view else module.store(change.row.table.name)
+        self.result = module.name("result")
+        self.target = firing and module.bind(
+            "target", Target(compile_triggers(firing.own, module.database), firing.events, firing.columns)
+        )
+        self.triggers: dict[str, str] = {
+            event: module.bind("no_triggers", NO_TRIGGERS[event]) for event in events_of(change)
+        }
+        self.has_one_row = steps.has_one_row(change.source)
+        depends_on_earlier = isinstance(change, Merge) or (isinstance(change, Insert) and change.conflict is not None)
+        self.writes_singly = statement.is_observed or depends_on_earlier or self.has_one_row
+        self.on_demand = not self.has_one_row and self._must_take_turns()
+        if self.on_demand:
+            module.pipelined.on_demand(change.source)
+        if self.has_one_row and not statement.bound.tables:
+            module.folds = holds_plan(as_tuple(change)[2:]) or holds_plan(getattr(change.source, "filters", ()))
 
-    def _new_row(
-        self, row: CheckedRow, values: Sequence[Expr], frame: Frame, assigned: frozenset[int] | None = None
-    ) -> list[str]:
-        """Lines that compute and test the row called ``row``."""
-        lines = [f"row = {self.rows.new_row(values, frame)}"]
-        if row.generated:
-            lines.append(f"row = {self.completed(row)}")
-        return lines + self.row_tests(row, [value.nullable for value in values], assigned)
-
-    def _replace_row(self, row: CheckedRow, key: str, old_rel: int, values: Sequence[Expr], frame: Frame) -> list[str]:
-        assigned = self._assigned(row, values, old_rel)
-        lines = self._new_row(row, values, frame, assigned)
-        if assigned.isdisjoint(row.table.key_positions):
-            return [*lines, *self._write(row, key, frame.env[old_rel], "row", assigned)]
-        return [*lines, f"txn.update({self.module.store(row.table.name)}, {key}, row)", "txn.end_statement()"]
-
-    def _key_of(self, row: CheckedRow) -> str:
-        primary = self.module.database.table(row.table.name).primary
-        assert primary is not None
-        if primary.order.may_be_nan:
-            return f"{self.module.bind('key_of', primary.value_of)}(row)"
-        return ", ".join(f"row[{at}]" for at in primary.positions)
-
-    def _get(self, table: str, key: str) -> str:
-        return f"txn.get({self.module.store(table)}, {key})"
-
-    def _write(
-        self, row: CheckedRow, key: str, old: str, new: str, assigned: frozenset[int] | None = None
-    ) -> list[str]:
-        store = self.module.store(row.table.name)
-        if self._is_free(row, assigned):
-            return [f"txn.end_with_row({store}, {key}, {new})"]
-        return [
-            f"write = txn._database.code[{store}].write",
-            f"write(txn, {store}, {key}, {old}, {new})",
-            "txn.end_statement()",
-        ]
-
-    def _is_free(self, row: CheckedRow, assigned: frozenset[int] | None) -> bool:
-        """Whether an update assigns no column of a unique or foreign key."""
-        store = self.module.database.table(row.table.name)
-        return bool(assigned and not row.table.is_temporary and assigned <= free_columns(store))
-
-    def _row_result(self, change: Change, row: str) -> str:
-        if change.returning is None:
-            return "1"
-        frame = Frame(self.module, self.frame.lines, {**self.frame.env, change.row.row_rel: row})
-        return f"[{self.rows.tuple_of(change.returning.exprs, frame)}]"
-
-    @staticmethod
-    def _assigned(row: CheckedRow, values: Sequence[Expr], old_rel: int) -> frozenset[int]:
-        return assigned_columns(values, old_rel).union(at for at, _ in row.generated)
-
-    # Any number of rows
-
-    def _change(self, change: Change) -> str:
+    def _must_take_turns(self) -> bool:
+        """Whether the source must not compute a row before the previous one has taken all its steps."""
+        change, bound = self.change, self.statement.bound
+        queries = tuple(part for _, part in bound.tables if isinstance(part, Plan))
         if isinstance(change, Insert):
-            return self._insert(change)
-        if isinstance(change, Update):
-            return self._update(change)
-        if isinstance(change, Merge):
-            return self._merge(change)
-        return self._delete(change)
+            if self.statement.is_observed:
+                return bound.is_batch or is_volatile((change.source, queries))
+            return uses_sequences(as_tuple((change.conflict, change.returning)))
+        conditions = tuple(when.condition for when in change.whens) if isinstance(change, Merge) else ()
+        search = change.source, queries, conditions
+        return self.statement.is_observed and steps.calls_volatile(search) and differs_per_row(search)
 
-    def _insert(self, change: Insert) -> str:
-        store = self.module.store(change.row.table.name)
-        rows = self.frame.assign("source", self.rows.on_demand(change.source, self.frame))
-        nullable = [c.nullable for c in output_columns(change.source)]
-        if change.row.generated:
-            rows = self.frame.assign("complete_rows", f"({self.completed(change.row)} for row in {rows})")
-        rows = self.frame.assign("new_rows", f"{store}.sharing.many({rows})")
-        self._test_rows(change.row, rows, nullable)
-        if change.conflict is not None:
-            rows = self._write_with_conflicts(change, change.conflict, rows, store)
+    def begin(self) -> None:
+        """Emit the BEFORE STATEMENT triggers."""
+        if self.target:
+            self.frame.add(f"statement.begin({self.target})")
+            for event in self.triggers:
+                selected = f"statement.select({self.target}, {self.module.constant(event)})"
+                self.triggers[event] = self.frame.assign(f"on_{event.lower()}", selected)
+
+    def run(self) -> str:
+        """Emit the other steps. Return the variable of the rows of RETURNING, or of the row count."""
+        change = self.change
+        if isinstance(change, Insert):
+            lines = self._insert(change)
         else:
-            self.writes.append(f"txn.insert_many({store}, {rows})")
-        return self._result(change.row, change.returning, rows)
+            found = TargetRows(self.rows.streams, change, on_demand=self.on_demand)
+            lines = self._merge(change, found) if isinstance(change, Merge) else self._update_or_delete(change, found)
+        self.frame.lines += [f"{self.result} = {'[]' if change.returning else 0}", *lines]
+        if self.target:
+            self.frame.add(f"statement.end({self.target})")
+        return self.result
 
-    def _update(self, change: Update) -> str:
-        store = self.module.store(change.row.table.name)
-        clauses = self.rows.streams.stream(change.source, self.frame)
-        new_row = self.rows.new_row(change.new_row, self.frame)
-        others = self._others(change.row, change.returning)
-        if others:
-            return self._update_with_others(change, store, clauses, new_row, others)
-        key, joined = self._key(change.key), self.rows.streams.joined(clauses)
-        if change.may_repeat:
-            changes = f"dict(first_of_each([({key}, {new_row}) {joined}]))"
+    def _loop(self, head: str, body: list[str]) -> list[str]:
+        return [head, *indented(body if self.has_one_row else [YIELD_LINE, *body])] if body else []
+
+    # The kinds of changes
+
+    def _insert(self, change: Insert) -> list[str]:
+        lines, nullable = [f"rows = {self._source(change)}"], [one.nullable for one in output_columns(change.source)]
+        body = self._accepting("INSERT", nullable)
+        if change.conflict is not None and not change.row.is_view:
+            return lines + self._upsert(change.conflict, body)
+        if self.writes_singly:
+            return lines + self._loop("for row in rows:", body + self._writing_row("INSERT"))
+        lines += self._collecting(body + self._returning("INSERT"))
+        return [*lines, *self._counting("rows"), *self._inserting("rows")]
+
+    def _source(self, change: Insert) -> str:
+        source, frame = change.source, self.frame
+        if isinstance(source, Values) and self.has_one_row:
+            return f"({self.rows.new_row(source.rows[0], frame)},)"
+        if self.on_demand:
+            return self.rows.iterators.iterator(source, frame)
+        if change.row.is_view or self.statement.bound.is_batch:
+            return self.rows.rows(source, frame)
+        return f"{self.store}.sharing.many({self.rows.on_demand(source, frame)})"
+
+    def _collecting(self, body: list[str]) -> list[str]:
+        """A loop after which ``rows`` is the list of the complete rows."""
+        if self.on_demand or self.change.row.generated:
+            return ["proposed, rows = rows, []", *self._loop("for row in proposed:", [*body, "rows.append(row)"])]
+        return self._loop("for row in rows:", body)
+
+    def _upsert(self, conflict: OnConflict, accepting: list[str]) -> list[str]:
+        search = f"txn, {self.store}, {self.module.bind('arbiters', tuple(key.name for key in conflict.arbiters))}"
+        mode, inserting = PROBE if conflict.new_row is None else UPDATED, self._writing_row("INSERT")
+        updating = self._updating_conflict(conflict)
+        may_repeat = bool(updating) and not (self.has_one_row or self.statement.bound.is_batch)
+        if may_repeat:
+            inserting.append("seen.update(keys)")
+            updating = ["if key in seen:", "    conflicts_twice()", *updating, "seen.add(key)"]
+        body = [f"key, old = find_conflict({search}, row)", "if old is None:", *indented(inserting)]
+        body += ["else:", *indented(updating)] if updating else []
+        lines = ["seen = set()"] * may_repeat
+        if (
+            self.on_demand
+            or steps.has_before_triggers(self.change, "INSERT")
+            or steps.calls_volatile(self.change.row.checks)
+        ):
+            body = [*accepting, "if txn.takes_locks:", f"    (row,) = lock_proposed({search}, (row,), {mode})", *body]
         else:
-            changes = f"{{{key}: {new_row} {joined}}}"
-        changes = self.frame.assign("changes", changes)
-        if change.row.generated:
-            complete = f"{{key: {self.completed(change.row)} for key, row in {changes}.items()}}"
-            changes = self.frame.assign("complete_changes", complete)
-        nullable = [e.nullable for e in change.new_row]
-        # What is asked of the changes is taken from them here: they are the transaction's own once it has got them.
-        count = self.frame.assign("changed", f"len({changes})")
-        rows = f"{changes}.values()"
-        if change.returning:
-            rows = self.frame.assign("new_rows", f"list({rows})")
-        assigned = self._assigned(change.row, change.new_row, change.target_rel)
-        self._test_rows(change.row, rows, nullable, assigned)
-        # Another part of the statement may have changed any column of these rows.
-        known = self.module.bind("assigned", assigned) if self.is_only_change else "None"
-        owned = changes if self.is_only_change else f"dict({changes})"  # `_on_trial` may write them first.
-        self.writes.append(f"txn.update_many({store}, {owned}, {known})")
-        return self._result(change.row, change.returning, rows) if change.returning else count
+            lines += self._collecting(accepting)
+            lines += ["if txn.takes_locks:", f"    rows = lock_proposed({search}, rows, {mode})"]
+        return lines + self._loop("for row in rows:", body)
 
-    def _others(self, row: CheckedRow, returning: Returning | None) -> dict[int, str]:
-        """Variables of the other relations that RETURNING uses."""
-        if returning is None:
-            return {}
-        rels = sorted(used_rels(returning.exprs) - {row.row_rel})
-        return {rel: self.frame.env[rel] for rel in rels}
-
-    def _update_with_others(
-        self, change: Update, store: str, clauses: list[str], new_row: str, others: dict[int, str]
-    ) -> str:
-        item = f"({', '.join([new_row, *others.values()])})"
-        pairs = f"[({self._key(change.key)}, {item}) {self.rows.streams.joined(clauses)}]"
-        changes = self.frame.assign("changes", f"first_of_each({pairs})")
-        if change.row.generated:
-            complete = f"[(key, ({self.completed(change.row)}, *rest)) for key, (row, *rest) in {changes}]"
-            changes = self.frame.assign("complete_changes", complete)
-        rows = self.frame.assign("new_rows", f"[item[0] for _, item in {changes}]")
-        self._test_rows(change.row, rows, [e.nullable for e in change.new_row])
-        self.writes.append(f"for key, item in {changes}:")
-        self.writes.append(f"    txn.update({store}, key, item[0])")
-        return self._result_with_others(change.row, change.returning, changes, others)
-
-    def _result_with_others(
-        self, row: CheckedRow, returning: Returning | None, changes: str, others: dict[int, str]
-    ) -> str:
-        assert returning is not None
-        frame = Frame(self.module, self.frame.lines, {row.row_rel: "row", **others})
-        variables = ", ".join(["row", *others.values()])
-        return f"[{self.rows.tuple_of(returning.exprs, frame)} for _, ({variables}) in {changes}]"
-
-    def _delete(self, change: Delete) -> str:
-        store = self.module.store(change.row.table.name)
-        clauses = self.rows.streams.stream(change.source, self.frame)
-        target = self.frame.env[change.target_rel]
-        others = self._others(change.row, change.returning)
-        if others:
-            item = f"({', '.join([target, *others.values()])})"
-            pairs = f"[({self._key(change.key)}, {item}) {self.rows.streams.joined(clauses)}]"
-            changes = self.frame.assign("changes", f"first_of_each({pairs})")
-            self.writes += [f"for key, _ in {changes}:", f"    txn.delete({store}, key)"]
-            return self._result_with_others(change.row, change.returning, changes, others)
-        key, joined = self._key(change.key), self.rows.streams.joined(clauses)
-        if change.returning is None:
-            keys = f"[{key} {joined}]"
-            keys = self.frame.assign("keys", f"list(dict.fromkeys({keys}))" if change.may_repeat else keys)
-            self.writes.append(f"txn.delete_many({store}, {keys})")
-            return f"len({keys})"
-        pairs = f"[({key}, {target}) {joined}]"
-        changes = self.frame.assign("changes", f"first_of_each({pairs})" if change.may_repeat else pairs)
-        self.writes.append(f"txn.delete_many({store}, [key for key, _ in {changes}])")
-        return self._result(
-            change.row, change.returning, self.frame.assign("old_rows", f"[row for _, row in {changes}]")
-        )
-
-    def _key(self, key: Sequence[Expr]) -> str:
-        compiler = self.rows.streams.expressions(self.frame)
-        codes = [compiler.value(k) for k in key]
-        return codes[0] if len(codes) == 1 else f"({', '.join(codes)})"
-
-    def _result(self, row: CheckedRow, returning: Returning | None, rows: str) -> str:
-        if returning is None:
-            return f"len({rows})"
-        frame = Frame(self.module, self.frame.lines, {row.row_rel: "row"})
-        return f"[{self.rows.tuple_of(returning.exprs, frame)} for row in {rows}]"
-
-    # MERGE
-
-    def _merge(self, change: Merge) -> str:
-        """Each row of the join becomes an action, or none; then the new rows are tested, then written."""
-        store, actions = self.module.store(change.row.table.name), self._merge_actions(change)
-        if change.row.generated:
-            complete = f"None if row is None else {self.completed(change.row)}"
-            self.frame.add(f"{actions} = [(kind, key, {complete}) for kind, key, row in {actions}]")
-        rows = self.frame.assign("new_rows", f"[action[2] for action in {actions} if action[2] is not None]")
-        self._test_rows(change.row, rows, [True] * len(change.row.table.columns))
-        self.writes.append(f"apply_merge(txn, {store}, {actions})")
-        return f"len({actions})"
-
-    def _merge_actions(self, change: Merge) -> str:
-        """The variable of the actions, each a kind, a key and a row."""
-        clauses = self.rows.streams.stream(change.source, self.frame)
-        variables = [self.frame.env[rel] for rel in sorted(provided_rels(change.source))]
-        body = Frame(self.module, [], dict(self.frame.env))
-        key = self._key(change.key)
-        matched = self.rows.streams.expressions(self.frame).value(change.key[0])
-        for is_matched in (True, False):
-            body.add(f"if {matched} is {'not ' if is_matched else ''}None:")
-            for when in change.whens:
-                if when.matched is is_matched:
-                    self._when(when, key, body)
-            body.add("    return None")
-        function = self.module.name("merge_action")
-        self.frame.define(function, variables, body, "None")
-        found = f"{function}({', '.join(variables)})"
-        actions = self.frame.assign("actions", f"[{found} {self.rows.streams.joined(clauses)}]")
-        self.frame.add(f"{actions} = merge_actions({actions})")
-        return actions
-
-    def _when(self, when: MergeWhen, key: str, body: Frame) -> None:
-        compiler = self.rows.streams.expressions(body)
-        row = self.rows.new_row(when.row, body) if when.row else "None"
-        value = "None" if when.action == "nothing" else f"({self.module.constant(when.action)}, {key}, {row})"
-        if when.condition is None:
-            body.add(f"    return {value}")
-        else:
-            body.add(f"    if {compiler.true(when.condition)}:")
-            body.add(f"        return {value}")
-
-    def completed(self, row: CheckedRow) -> str:
-        """Source of the row called ``row`` with its generated columns computed."""
-        compiler = self.rows.streams.expressions(Frame(self.module, self.frame.lines, {row.row_rel: "row"}))
-        parts = [f"row[{at}]" for at in range(len(row.table.columns))]
-        for at, value in row.generated:
-            parts[at] = compiler.value(value)
-        return f"({', '.join(parts)},)"
-
-    # constraints
-
-    def _tested_columns(self, row: CheckedRow, nullable: Sequence[bool]) -> list[int]:
-        must = set(row.table.key_positions)
-        computed = {i for i, value in row.generated if value.nullable}
-        return [
-            i for i, c in enumerate(row.table.columns) if (c.not_null or i in must) and (nullable[i] or i in computed)
-        ]
-
-    def _test_rows(
-        self, row: CheckedRow, rows: str, nullable: Sequence[bool], assigned: frozenset[int] | None = None
-    ) -> None:
-        tests = self.row_tests(row, nullable, assigned)
-        if tests:
-            self.frame.add(f"for row in {rows}:")
-            self.frame.lines += ["    " + line for line in tests]
-
-    def row_tests(self, row: CheckedRow, nullable: Sequence[bool], assigned: frozenset[int] | None = None) -> list[str]:
-        """Lines that test the row called ``row``. A validated CHECK that reads no `assigned` column still holds."""
-        lines = []
-        validated = {check.name for check in row.table.checks if check.is_valid}
-        table = self.module.constant(row.table.name)
-        for i in self._tested_columns(row, nullable):
-            lines.append(f"if row[{i}] is None:")
-            lines.append(f"    null_violation({table}, {self.module.constant(row.table.columns[i].name)})")
-        compiler = self.rows.streams.expressions(Frame(self.module, self.frame.lines, {row.row_rel: "row"}))
-        for name, check in row.checks:
-            read = (part.index for part in walk(check) if isinstance(part, Column))
-            if assigned is not None and name in validated and is_harmless(check) and assigned.isdisjoint(read):
-                continue
-            lines.append(f"if {compiler.false(check)}:")
-            lines.append(f"    check_violation({table}, {self.module.constant(name)}, row)")
-        return lines
-
-    # ON CONFLICT
-
-    def _conflict_mode(self, row: CheckedRow, conflict: OnConflict) -> int:
-        """The lock on the existing row."""
+    def _updating_conflict(self, conflict: OnConflict) -> list[str]:
         if conflict.new_row is None:
-            return PROBE
-        keys = key_columns(self.module.database.table(row.table.name))
-        return NO_KEY_UPDATE if self._assigned(row, conflict.new_row, conflict.old_rel).isdisjoint(keys) else FOR_UPDATE
-
-    def _write_with_conflicts(self, change: Insert, conflict: OnConflict, rows: str, store: str) -> str:
-        arbiters = self.module.bind("arbiters", tuple(k.name for k in conflict.arbiters))
-        if conflict.new_row is None:
-            call = f"insert_or_skip(txn, {store}, {arbiters}, {rows})"
-            return self._on_trial(change, call, f"txn.insert_many({store}, {{0}})")
-        old, new = self.module.name("old"), self.module.name("excluded")
-        env = {conflict.old_rel: old, conflict.excluded_rel: new}
-        body = Frame(self.module, [], env)
-        compiler = self.rows.streams.expressions(body)
+            return []
+        body = Frame(self.module, ["excluded = row"], {conflict.old_rel: "old", conflict.excluded_rel: "excluded"})
         if conflict.condition is not None:
-            body.add(f"if not ({compiler.true(conflict.condition)}):")
-            body.add("    return None")
-        body.lines += self._new_row(change.row, conflict.new_row, body)
-        name = self.module.name("merged")
-        self.frame.define(name, [old, new], body, "row")
-        call = (
-            f"insert_or_update(txn, {store}, {arbiters}, {rows}, {name}, {self._conflict_mode(change.row, conflict)})"
+            test = self.rows.streams.expressions(body).true(conflict.condition)
+            body.lines += [f"if not ({test}):", "    continue"]
+        lines = self._computing("UPDATE", conflict.new_row, conflict.old_rel, body)
+        return body.lines + lines + self._writing_row("UPDATE")
+
+    def _update_or_delete(self, change: Update | Delete, found: TargetRows) -> list[str]:
+        (event,), has_state = events_of(change), self.statement.has_state
+        lines, body = [], [f"key = {found.key}"]
+        if change.may_repeat and not change.row.is_view:
+            lines.append("seen = set()")
+            body += ["if key in seen:", "    continue", "seen.add(key)"]
+        if has_state or (change.returning and event == "DELETE"):
+            body.append(f"old = {found.old}")
+        body += self._computing(
+            event, change.new_row if isinstance(change, Update) else (), change.target_rel, self.frame
         )
-        actions = self._on_trial(change, call, f"apply_merge(txn, {store}, {{0}})")
-        if change.returning is None:
-            return actions
-        row = "(*row, 0 if key is None else 1)" if change.returning.marks_updates else "row"
-        return self.frame.assign("written_rows", f"[{row} for _, key, row in {actions}]")
+        if self.writes_singly:
+            return lines + self._loop(found.loop, body + self._writing_row(event))
+        body += [*self._returning(event), f"writes[key] = {_new(event)}", *["olds.append(old)"] * has_state]
+        lines += ["writes, olds = {}, []", *self._loop(found.loop, body)]
+        return [*lines, *self._counting("writes"), self._changing(event, "writes", "olds")]
 
-    def _on_trial(self, change: Insert, call: str, repetition: str) -> str:
-        """Emit `call`, which writes row by row to find the conflicts, and return the variable of its result.
+    def _merge(self, change: Merge, found: TargetRows) -> list[str]:
+        body: list[str] = []
+        for number, when in enumerate(change.whens):
+            if (event := when.action.upper()) != "NOTHING":
+                matched = [
+                    f"key, old = {found.key}, {found.old}",
+                    "if key in seen:",
+                    "    merges_twice()",
+                    "seen.add(key)",
+                ]
+                lines = self._computing(event, when.row, change.target_rel, self.frame) + self._writing_row(event)
+                body += [f"if action == {number}:", *indented(matched * when.matched + lines)]
+        return ["seen = set()", *self._loop(found.loop, body or ["pass"])]
 
-        The call must see what earlier parts of the statement write, and no other reader may see any write. If the
-        statement uses the table elsewhere, the writes are therefore undone, and `repetition` makes them at its end.
-        """
-        if not _is_used_elsewhere(change, self._bound):
-            return self.frame.assign("written", call)
-        self.frame.lines += self.writes
-        result = self.frame.assign("written", call)
-        self.frame.add("txn.abort_statement()")
-        self.writes.append(repetition.format(result))
-        return result
+    # The steps of a row
+
+    def _computing(self, event: str, values: Sequence[Expr], old_rel: int, frame: Frame) -> list[str]:
+        if event == "DELETE":
+            return self._accepting(event, ())
+        assigned = steps.assigned_columns(self.change.row, values, old_rel) if event == "UPDATE" else None
+        row = self.rows.new_row(values, frame)
+        return [f"row = {row}", *self._accepting(event, [value.nullable for value in values], assigned)]
+
+    def _accepting(self, event: str, nullable: Sequence[bool], assigned: frozenset[int] | None = None) -> list[str]:
+        """The BEFORE triggers, which may skip the row or change any of its columns, and then its checks."""
+        lines, has_triggers = [], steps.has_before_triggers(self.change, event)
+        if has_triggers or (self.statement.is_observed and event != "INSERT"):
+            row = "None, None, row" if event == "INSERT" else f"key, old, {_new(event)}"
+            lines = [f"row = statement.before_row({self.triggers[event]}, {self.store}, {row})"]
+            lines += ["if row is None:", "    continue"]
+        if event == "DELETE" or self.change.row.is_view:
+            return lines
+        if has_triggers:
+            nullable, assigned = (), None
+        return lines + row_checks(self.rows.streams, self.change.row, nullable, assigned)
+
+    def _writing_row(self, event: str) -> list[str]:
+        """A routine in RETURNING must see the written row, and a subquery that reads the transaction must not."""
+        is_observed, result = self.statement.is_observed, self._returning(event) or [f"{self.result} += 1"]
+        if self.change.row.is_view:
+            return result
+        if event == "INSERT":
+            lines = self._inserting("(row,)") + ["statement.check_keys()"] * (is_observed and len(self.triggers) == 1)
+        elif is_observed:
+            lines = [f"statement.write_row({self.triggers[event]}, {self.store}, key, old, {_new(event)})"]
+        else:
+            lines = [self._changing(event, f"{{key: {_new(event)}}}", "(old,)")]
+        return lines + result if is_observed else result + lines
+
+    def _inserting(self, rows: str) -> list[str]:
+        if self.statement.has_state:
+            return [f"keys = statement.insert({self.triggers['INSERT']}, {self.store}, {rows})"]
+        has_keys = bool(self.module.database.table(self.change.row.table.name).checked_indexes)
+        return [f"keys = insert_rows(txn, {self.store}, {rows})", *[f"check_keys(txn, {self.store}, keys)"] * has_keys]
+
+    def _changing(self, event: str, writes: str, olds: str) -> str:
+        if self.statement.has_state:
+            return f"statement.change({self.triggers[event]}, {self.store}, {writes}, {olds})"
+        return f"txn.write({self.store}, {writes})"
+
+    def _returning(self, event: str) -> list[str]:
+        if (returning := self.change.returning) is None:
+            return []
+        row, lines = "old" if event == "DELETE" else "row", []
+        if returning.marks_updates:
+            row, lines = "marked", [f"marked = (*row, {int(event == 'UPDATE')})"]
+        frame = Frame(self.module, self.frame.lines, {**self.frame.env, self.change.row.row_rel: row})
+        return [*lines, f"{self.result}.append({self.rows.tuple_of(returning.exprs, frame)})"]
+
+    def _counting(self, batch: str) -> list[str]:
+        return [] if self.change.returning else [f"{self.result} = len({batch})"]
 
 
-def _is_used_elsewhere(change: Insert, bound: BoundStatement) -> bool:
-    """Whether a statement has another change, or may read the table of `change` after its conflicts are found."""
-    if len(bound.changes) > 1:
-        return True
-    if change is bound.change and not reads_tables(change.returning):
-        return False
-    later = change.returning, bound.query, bound.tables
-    return any(isinstance(node, Scan) and node.table == change.row.table.name for node in walk(as_tuple(later)))
+def _new(event: str) -> str:
+    return "None" if event == "DELETE" else "row"

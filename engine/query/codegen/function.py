@@ -10,14 +10,12 @@ from itertools import chain
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.query.codegen.changes import ChangeCompiler
+from exdbsql.engine.query.codegen.changes import StatementCompiler
 from exdbsql.engine.query.codegen.module import Module, indented
-from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.codegen.triggered_changes import TriggeredChangeCompiler, clauses_take_turns
 from exdbsql.engine.query.ir.immutable import immutable
-from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Update
+from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.engine.txn.statement_start import with_statement_start
@@ -45,17 +43,13 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     if calls_volatile or bound.reads_statement_start:
         use_statement_reads(module, bound)
     rows = RowsCompiler(module)
-    if isinstance(bound.change, (Update, Delete)):
-        rows.streams.scans.expect_change(bound.change.source)
     if bound.changes:
-        is_row_by_row = bound.has_triggers or calls_volatile or may_change_a_row_twice(bound)
-        is_row_by_row = is_row_by_row or any(map(clauses_take_turns, bound.changes))
-        result = (TriggeredChangeCompiler if is_row_by_row else ChangeCompiler)(module, rows).compile(bound)
+        result = StatementCompiler(module, rows, bound).compile()
     else:
         assert bound.query is not None
         result = rows.rows(bound.query, module.root)
-    compiled = _compiled(module, result, has_changes=bool(bound.changes))
-    if (bound.changes or calls_volatile) and any(routine.volatility != "volatile" for routine in routines):
+    compiled = _compiled(module, result)
+    if module.reader != "txn" or bound.has_triggers or (routines and (bound.changes or calls_volatile)):
         return CompiledFunction(compiled.length, compiled.listing, with_statement_start(compiled.call))
     return compiled
 
@@ -70,13 +64,11 @@ def compile_stream(bound: BoundStatement, database: Catalog) -> Callable[[Any, t
     module.pipelined.analyse(bound)
     if not module.pipelined.stream(bound.query):
         return None
-    return _compiled(module, RowsCompiler(module).iterators.iterator(bound.query, module.root), has_changes=False).call
+    return _compiled(module, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
 
 
-def _compiled(module: Module, result: str, *, has_changes: bool) -> CompiledFunction:
+def _compiled(module: Module, result: str) -> CompiledFunction:
     body = _body(module, result)
-    if has_changes:
-        body = ["try:", *indented(body), "except BaseException:", "    txn.abort_statement()", "    raise"]
     head = parameter_lines(module.slots)
     if module.numeric:
         head = ["if type(getcontext()) is not NumericContext:", "    return in_numeric_context(run, txn, p)", *head]

@@ -4,12 +4,16 @@ A table runs before its first reader. The changes that the main statement does n
 """
 
 from exdbsql.engine.query.ir.plan import CteScan, Plan, walk
-from exdbsql.engine.query.ir.statements import BoundStatement, Change, as_tuple, events_of
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update, as_tuple, events_of
 from exdbsql.schema.base.recursion import recursive
 
 
-def parts_in_order(bound: BoundStatement) -> list[tuple[int | None, Plan | Change]]:
-    """The parts that run, with their table numbers. The main statement has the number None."""
+def parts_in_order(bound: BoundStatement, *, frees_keys_first: bool) -> list[tuple[int | None, Plan | Change]]:
+    """The parts that run, with their table numbers. The main statement has the number None.
+
+    With `frees_keys_first`, an INSERT may use a key that an unread part frees. PostgreSQL raises 23505 there, but
+    existing programs rely on it.
+    """
     waiting = dict(bound.tables)
     ordered: list[tuple[int | None, Plan | Change]] = []
 
@@ -22,6 +26,10 @@ def parts_in_order(bound: BoundStatement) -> list[tuple[int | None, Plan | Chang
 
     main = bound.change or bound.query
     assert main is not None
+    inserted = {change.row.table.name for change in bound.changes if isinstance(change, Insert) and frees_keys_first}
+    for number, part in bound.tables:
+        if number in waiting and isinstance(part, (Update, Delete)) and part.row.table.name in inserted:
+            add(number, waiting.pop(number))
     add(None, main)
     for number, part in reversed(bound.tables):
         if number in waiting and not isinstance(part, Plan):

@@ -14,7 +14,6 @@ from exdbsql.engine.query.ir.plan import AggregateCall, Scan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import evaluated_parts, is_volatile
 from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate, kept
-from exdbsql.engine.txn.statement_reads import StatementReads
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
@@ -24,12 +23,8 @@ def use_statement_reads(module: Module, bound: BoundStatement) -> None:
     """Hide from a statement's scans all that is written after its start, or after that of the calling statement."""
     tables = {part.table for part in walk(evaluated_parts(bound)) if isinstance(part, Scan)}
     if tables and module.reader == "txn":
-        make = (
-            "txn.statement_start.reader"
-            if bound.reads_statement_start
-            else module.bind("StatementReads", StatementReads)
-        )
-        module.reader = module.root.assign("reader", f"{make}(txn, {module.bind('tables', tables)})")
+        names = module.bind("tables", tables)
+        module.reader = module.root.assign("reader", f"txn.statement_start.reader(txn, {names})")
 
 
 def call_code(compiler: ExpressionCompiler, call: Call) -> str:

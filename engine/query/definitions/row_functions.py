@@ -19,9 +19,9 @@ from exdbsql.engine.query.binder.definitions import (
     generated_columns,
     new_expression,
 )
-from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.row_checks import row_checks
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.definitions.expression_checks import check_is_volatile
 from exdbsql.engine.query.ir.statements import CheckedRow
@@ -50,10 +50,7 @@ def accepted_function(table: Table, catalog: Catalog) -> Callable[..., Row]:
     frame = Frame(module, module.root.lines, {ROW_REL: "row"})
     checks = tuple((check.name, bound_check(catalog.dictionary, table, check.expression)) for check in table.checks)
     checked = CheckedRow(table, ROW_REL, checks, generated_columns(table, catalog.dictionary, ROW_REL))
-    compiler = ChangeCompiler(module, rows)
-    if checked.generated:
-        frame.add(f"row = {compiler.completed(checked)}")
-    frame.lines += compiler.row_tests(checked, [True] * len(table.columns))
+    frame.lines += row_checks(rows.streams, checked)
     return compile_function(module, _OF_ROW, "row")
 
 

@@ -180,6 +180,7 @@ class BoundStatement:
 
     `tables` holds the CTEs by number if any part modifies data. A read-only query has them in its plan.
     `reads_statement_start` is that of a routine's `Variables`.
+    `is_batch` means that it stands for many runs of one statement (:mod:`exdbsql.engine.query.batches`).
     """
 
     kind: str
@@ -188,6 +189,7 @@ class BoundStatement:
     columns: tuple[OutputColumn, ...] = field(default=())
     tables: tuple[tuple[int, Plan | Change], ...] = ()
     reads_statement_start: bool = False
+    is_batch: bool = False
 
     @property
     def changes(self) -> list[Change]:

@@ -90,6 +90,12 @@ class Pipelining:
             self._decided.clear()
             self.spooled.clear()
 
+    def on_demand(self, source: Plan) -> None:
+        """After `analyse`, also pipeline the source of a change that takes its rows one by one."""
+        self._visit(source)
+        if isinstance(source, (Project, Values)):
+            self._decided[id(source)] = True
+
     def stream(self, query: Plan) -> bool:
         """After `analyse`, also pipeline the nodes that hand rows on to the client. Return whether the root does.
 

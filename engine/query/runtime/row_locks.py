@@ -12,6 +12,7 @@ from typing import Any
 from exdbsql.engine.mvcc.keys import value_reader
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.ir.plan import RowLock
+from exdbsql.engine.txn import row_locks
 from exdbsql.engine.txn.row_locker import RowLocker
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
@@ -44,11 +45,11 @@ def lock_each(transaction: Transaction, rows: Iterable[Row], locks: Sequence[Row
 def _locked(transaction: Transaction, locker: RowLocker, rows: list[Row], lock: RowLock) -> list[Row]:
     store = transaction.table(lock.table)
     keys = list(map(_key_reader(tuple(lock.key)), rows))
-    mode, needs = ROW_STRENGTHS[lock.strength], transaction.needs
+    mode = ROW_STRENGTHS[lock.strength]
     if not lock.option or locker.claim(transaction, store, keys, mode, lock.skips):
-        if needs is not None:
-            needs.add(store, keys, mode)
-        (locker if needs is None else needs).selected.append((store, keys, mode))
+        if transaction.takes_locks:
+            row_locks.lock_rows(transaction, store, keys, mode, transaction.snapshot)
+        locker.selected.append((store, keys, mode))
         return rows
     if not lock.skips:
         raise OperationalError(
@@ -70,11 +71,13 @@ def with_row_locks(call: Run) -> Run:
         if locker is None:
             return call(transaction, parameters)
         locker.begin_statement()
+        outer, locker.selected = locker.selected, []
         try:
             outcome = call(transaction, parameters)
+            transaction.end_statement()
             _mark_selected(transaction, locker)
         finally:
-            locker.selected.clear()
+            locker.selected = outer
         return outcome
 
     return run
@@ -91,5 +94,5 @@ def _mark_selected(transaction: Transaction, locker: RowLocker) -> None:
         elif mode & (KEY_SHARE | SHARED):
             locker.share(transaction, store, keys)
         else:
-            transaction.update_many(store, {key: row for key in keys if (row := transaction.get(store, key))})
+            transaction.write(store, {key: row for key in keys if (row := transaction.get(store, key))})
     transaction.end_statement()

@@ -1,5 +1,5 @@
-"""The firing of triggers. A statement that can fire none does not use this package.
+"""The firing of triggers, for :mod:`exdbsql.engine.txn.writes.statement`.
 
-`relations` selects the triggers for an event. `statement` writes rows and fires BEFORE triggers, and `events` then fires
-referential actions and AFTER triggers. `deferred` keeps the events of constraint triggers until the commit.
+`relations` selects the triggers for an event, and `events` fires the AFTER triggers.
+`deferred` keeps the events of constraint triggers until the commit.
 """

@@ -69,6 +69,7 @@ def fire_deferred(txn: "Transaction", *, at_commit: bool) -> None:
         if kept:
             defer(txn, kept)
         _fire(txn, due)
+        txn.end_statement()
 
 
 def _fire(txn: "Transaction", events: list[DeferredEvent]) -> None:

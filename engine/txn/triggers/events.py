@@ -73,7 +73,10 @@ def applying(
 
 def fire(txn: "Transaction", events: Events, rows: Sequence[RowEvent]) -> None:
     """Call or defer the triggers of `rows`, which belong to `events`."""
+    if txn.takes_locks:
+        txn.locker.settle()
     if len(rows) > 1 and txn.given_values.host is not None:
+        txn.sequences.expect(len(rows))  # A trigger that takes a value usually takes one for each row.
         txn.given_values.host.in_series(txn, partial(_fire, events, rows))
     else:
         _fire(events, rows, txn)

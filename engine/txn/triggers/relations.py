@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, get_args
 
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
@@ -52,20 +52,23 @@ class EventTriggers:
         generated: the positions of the generated columns.
     """
 
-    def __init__(self, table: Table, event: Event, triggers: Sequence[CompiledTrigger]) -> None:
+    def __init__(self, table: Table | None, event: Event, triggers: Sequence[CompiledTrigger]) -> None:
         def group(*, after: bool, row: bool) -> tuple[CompiledTrigger, ...]:
             kind = after, row
             return tuple(t for t in triggers if (t.call.trigger.timing == "AFTER", t.call.trigger.for_each_row) == kind)
 
-        self.key = table.name, event
+        self.key = "" if table is None else table.name, event
         self.event = event
-        self.is_empty = not triggers
         self.before_statement, self.before_row = group(after=False, row=False), group(after=False, row=True)
         self.after_statement, self.after_row = group(after=True, row=False), group(after=True, row=True)
         self.has_transition_tables = any(t.call.trigger.old_table or t.call.trigger.new_table for t in triggers)
         self.has_after_conditions = any(t.condition for t in self.after_row)
         self.has_early = any(t.is_early for t in self.after_row)
-        self.generated = frozenset(at for at, column in enumerate(table.columns) if column.generated is not None)
+        columns = () if table is None else table.columns
+        self.generated = frozenset(at for at, column in enumerate(columns) if column.generated is not None)
+
+
+NO_TRIGGERS: Final = {event: EventTriggers(None, event, ()) for event in get_args(Event)}
 
 
 @dataclass(frozen=True, slots=True, eq=False)

@@ -6,7 +6,7 @@ Input is parsed as it arrives, so errors are reported early. `finish` inserts al
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, TypeVar
@@ -23,13 +23,10 @@ from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.query.binder.changes.triggers import has_instead_of, view_as_table
-from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.engine.txn.triggers.parts import Part
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean, quote_names
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import (
     DataError,
     Error,
@@ -177,16 +174,15 @@ class CopyIn:
 
     def _inserting(self, planned: PlannedStatement) -> Callable[[Transaction, Sequence[Any]], int]:
         def insert(transaction: Transaction, rows: Sequence[Any]) -> int:
-            with statement_triggers(transaction, [_table_of(self._session, self._copy)], "INSERT") as statement:
-                if statement is not None:
-                    return self._insert_each(planned, transaction, rows, Part(statement))
+            if planned.statement.calls_routines:
+                return self._insert_each(planned, transaction, rows)
             mark = transaction.savepoint()
             try:
                 return planned.run_many(transaction, rows)
             except (IntegrityError, DataError) as error:
                 if error.sqlstate != states.FOREIGN_KEY_VIOLATION:  # that is found when all rows are there
-                    at = _first_wrong(planned, transaction, rows, error.sqlstate)
                     transaction.rollback_to(mark)
+                    at = _first_wrong(planned, transaction, rows, error.sqlstate)
                     if at is not None:
                         error.context = place(self._copy.table, self._reader.lines[at], value=self._text_of(rows[at]))
                         if self._copy.options.is_csv and all(value is None for value in rows[at]):
@@ -195,17 +191,25 @@ class CopyIn:
 
         return insert
 
-    def _insert_each(self, planned: PlannedStatement, transaction: Transaction, rows: Sequence[Any], part: Part) -> int:
-        """Insert the rows of a table or view with triggers."""
-        count = 0
-        for row, line in zip(yielding(rows), self._reader.lines, strict=True):
-            try:
-                count += planned.run(transaction, part.parameters(planned.bind(row)))
-            except Error as error:
-                where = place(self._copy.table, line, value=self._text_of(row))
+    def _insert_each(self, planned: PlannedStatement, transaction: Transaction, rows: Sequence[Any]) -> int:
+        """Insert rows that routines can observe. The statement takes them one by one, so the line of an error is known."""
+        batch, current = planned.statement.batch.get(), list[int]()
+        if batch is None:
+            raise DefinitionsChanged
+
+        def bound() -> Iterator[tuple[Any, ...]]:
+            for at, row in enumerate(rows):
+                current[:] = [at]
+                yield planned.bind(row)
+            current.clear()
+
+        try:
+            return batch.call(transaction, (bound(),))
+        except Error as error:
+            for at in current:
+                where = place(self._copy.table, self._reader.lines[at], value=self._text_of(rows[at]))
                 error.context = f"{error.context}\n{where}" if error.context else where
-                raise
-        return count
+            raise
 
     def _text_of(self, row: tuple[Any, ...]) -> str:
         columns = self._columns
@@ -217,10 +221,11 @@ class CopyIn:
 def _first_wrong(planned: PlannedStatement, transaction: Transaction, rows: Sequence[Any], sqlstate: str) -> int | None:
     """The place of the first row that cannot be inserted after those before it; None where none is found."""
     for start in range(0, len(rows), _BATCH):
-        batch = rows[start : start + _BATCH]
+        batch, mark = rows[start : start + _BATCH], transaction.savepoint()
         try:
             planned.run_many(transaction, batch)
         except (IntegrityError, DataError):
+            transaction.rollback_to(mark)
             for at, row in enumerate(batch, start):
                 try:
                     planned.run_many(transaction, [row])

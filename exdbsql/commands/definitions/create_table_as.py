@@ -14,6 +14,7 @@ from exdbsql.common.result import ColumnInfo
 from exdbsql.engine.query.functions.conversions import unpadded_rows
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.writes.rows import insert_rows
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.stored_names import schema_of
@@ -59,7 +60,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     transaction.execute_ddl(replace(made, role=session.settings.current_user))
     if rows:
         places = [at for at, column in enumerate(columns) if _is_stored_as_text(column)]
-        transaction.insert_many(transaction.table(statement.name), unpadded_rows(rows, places))
+        insert_rows(transaction, transaction.table(statement.name), unpadded_rows(rows, places))
         transaction.end_statement()
     return len(rows)
 

@@ -11,6 +11,7 @@ from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import check_not_in_use
+from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
@@ -100,16 +101,9 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
             session, transaction, f"ALTER MATERIALIZED VIEW {quote_name(name)} WITH {'' if with_data else 'NO '}DATA"
         )
         store = transaction.table(name)
-    try:
-        for key, _ in transaction.items(store):
-            transaction.delete(store, key)
-        transaction.end_statement()
-        if rows:
-            transaction.insert_many(store, rows)
-            transaction.end_statement()
-    except BaseException:
-        transaction.abort_statement()
-        raise
+    transaction.write(store, dict.fromkeys(transaction.keys(store)))
+    check_keys(transaction, store, insert_rows(transaction, store, rows))
+    transaction.end_statement()
     return len(rows)
 
 

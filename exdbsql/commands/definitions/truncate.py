@@ -68,17 +68,12 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
     def delete_rows() -> None:
         with statement_triggers(transaction, [store.definition for store in stores], "TRUNCATE"):
             for store in stores:
-                if keys := transaction.keys(store):
-                    transaction.delete_many(store, keys)
-            transaction.end_statement()
+                transaction.write(store, dict.fromkeys(transaction.keys(store)))
             if statement.restart:
                 _restart(transaction, set(names), session.settings.current_user)
+        transaction.end_statement()
 
-    try:
-        session.coordination.run_ddl(transaction, delete_rows, "TRUNCATE")
-    except BaseException:
-        transaction.abort_statement()
-        raise
+    session.coordination.run_ddl(transaction, delete_rows, "TRUNCATE")
 
 
 def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, cascade: bool) -> None:

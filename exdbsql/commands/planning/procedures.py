@@ -61,7 +61,7 @@ def _call(inputs: Callable[..., Any], call: RoutineCall, outputs: int, transacti
 
 def _procedural(statement: PreparedStatement, **changes: Any) -> PreparedStatement:
     unknown: dict[str, Any] = {name: Lazy() for name in ("read", "stream", "is_restartable", "is_short")}
-    return replace(statement, writes=True, calls_routines=True, short=lambda steps: None, **unknown, **changes)
+    return replace(statement, writes=True, calls_routines=True, **unknown, **changes)
 
 
 def _do(body: str, transaction: Transaction, values: tuple[Any, ...]) -> int:

@@ -7,15 +7,14 @@ A `CacheBudget` bounds the bytes of both caches.
 """
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
 from sys import getsizeof
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from exdbsql.commands.planning.binding import fast_binder
 from exdbsql.commands.planning.cache_budget import CacheBudget
-from exdbsql.commands.planning.executemany import run_inserts
 from exdbsql.commands.planning.procedures import plan_do, with_procedure
 from exdbsql.commands.planning.slice_bounds import with_explicit_bounds
 from exdbsql.commands.syntax.catalog_update_syntax import read_catalog_update
@@ -26,12 +25,10 @@ from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.generated_code import define
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
-from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS, LOGS, WriteFastPath
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.prepare import Bound, Planner
-from exdbsql.engine.query.semantics.context import ASSIGN
 from exdbsql.engine.query.semantics.parameter_types import (
     NeedsTypedPlan,
     ParameterTypes,
@@ -40,10 +37,11 @@ from exdbsql.engine.query.semantics.parameter_types import (
     rejects_floats,
     wanted_types,
 )
-from exdbsql.engine.query.semantics.parameters import Converter, in_order
+from exdbsql.engine.query.semantics.parameters import in_order
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import NO_USAGE
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
@@ -66,7 +64,6 @@ _IDLE_PATHS: Final = 256
 """Search paths whose plans are kept while no session uses them."""
 _ENTRY_BYTES: Final = 1000
 _LITERAL_BYTES: Final = 64
-SMALL_BATCH: Final = 8
 _TYPED_PLANS: Final = 64
 """Typed plans that are kept for one text."""
 
@@ -84,9 +81,7 @@ class PlannedStatement:
         run: the compiled statement, called with a transaction and its values.
         bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
         read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
-        short: the short forms of a change by their steps. Each is compiled on first use.
         table_locks: the weak locks that it takes.
-        converters, by_operands: see :class:`~exdbsql.engine.query.codegen.inline_binding.Binding`.
         with_floats: by parameter classes, the typed plans for floats that this plan never accepts.
         literals: what the fast paths want to know of the text.
         usage: its statistics. The texts that differ only in literals pass them on through `shared_usage`.
@@ -95,35 +90,28 @@ class PlannedStatement:
         gives_rows: whether `run` gives rows rather than a count.
         writes: whether it may change rows, if only through routines.
         changes_rows: whether it changes or locks rows itself.
-        locks_rows: whether it runs first and locks afterwards. CALL and DO leave that to their statements.
+        is_call: whether it is CALL or DO.
         tables: names of the tables that it touches.
         uses_replicated: whether it touches a replicated table.
         writes_replicated: whether it changes one.
-        may_run_singly: whether a batch equals separate statements, because no row can reference a later one.
         writes_temporary: whether it changes a temporary table.
     """
 
     __slots__ = (
         "_bound",
-        "_call",
-        "_lazy_bulk",
         "_lazy_read",
         "_typed",
         "bind",
-        "by_operands",
         "changes_rows",
-        "converters",
         "dictionary",
         "gives_rows",
+        "is_call",
         "is_short",
         "literals",
-        "locks_rows",
-        "may_run_singly",
         "read",
         "run",
         "shape",
         "shared_usage",
-        "short",
         "statement",
         "table_locks",
         "tables",
@@ -145,18 +133,13 @@ class PlannedStatement:
         self._bound = bound
         self._typed: dict[ParameterTypes | tuple[type, ...], PlannedStatement] = {}
         self.with_floats: dict[tuple[type, ...] | None, PlannedStatement] = {}
-        self.by_operands: dict[tuple[type, ...], Any] = {}
         converters = statement.converters if typed else statement.generic_converters
-        self.converters: Sequence[Converter] = [convert or adapt for convert in converters]
         self.bind = fast_binder(bound, converters)
         self.literals = bound.literals
         self.read: ReadFastPath | None = self._first_read if columns is not None and not statement.writes else None
         self._lazy_read = statement.read
-        self.short: list[WriteFastPath | None] = [*(_UNCOMPILED if statement.writes else [None] * len(_UNCOMPILED))]
         self.table_locks = statement.table_locks.get() or frozenset()
-        self._lazy_bulk = statement.bulk
         self.is_short = statement.is_short.get() is True
-        self._call: Callable[[Any, tuple[Any, ...]], Any] = statement.call
         self.run: Callable[[Transaction, tuple[Any, ...]], Any] = statement.call
         if columns is not None:
             self.run = with_shortest_reals(self.run, [column.type for column in columns])
@@ -167,10 +150,7 @@ class PlannedStatement:
         self.uses_replicated = TableKind.REPLICATED in statement.kinds
         written = statement.written_table
         self.changes_rows = written is not None
-        self.locks_rows = statement.writes and statement.kind not in ("call", "do")
-        self.may_run_singly = written is not None and all(
-            key.parent != written for key in dictionary.tables[written].foreign_keys
-        )
+        self.is_call = statement.kind in ("call", "do")
         self.writes_temporary = written is not None and dictionary.tables[written].is_temporary
         self.writes_replicated = written is not None and dictionary.tables[written].kind is TableKind.REPLICATED
 
@@ -178,7 +158,7 @@ class PlannedStatement:
         """The same for another text, which differs in its literals alone."""
         other = PlannedStatement.__new__(PlannedStatement)
         _copy_slots(self, other)
-        other._bound, other._typed, other.with_floats, other.by_operands = bound, {}, {}, {}
+        other._bound, other._typed, other.with_floats = bound, {}, {}
         other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
         other.usage = self.shared_usage[0]
@@ -208,16 +188,6 @@ class PlannedStatement:
         planned = self.with_floats.get(deciding_classes(parameters), self)
         return planned if planned.dictionary is self.dictionary else self
 
-    def find_typed(self, operands: tuple[type, ...], parameters: Parameters) -> "PlannedStatement | None":
-        """Return the existing typed plan for the parameters and add it to `by_operands`, or return None."""
-        planned = self._typed.get(self._types_of(parameters))
-        if planned is None or planned.dictionary is not self.dictionary:
-            return None
-        if planned.shape.columns != self.shape.columns:  # a fast path returns the shape of the generic plan
-            return None
-        _remember(self.by_operands, operands, planned, _TYPED_PLANS)
-        return planned
-
     def _types_of(self, parameters: Parameters) -> ParameterTypes:
         return wanted_types(self.statement.slots, in_order(self.statement.parameters, parameters))
 
@@ -245,36 +215,12 @@ class PlannedStatement:
         return self.tables - inserted.difference(one.key.name for one in needed if one.privilege != "INSERT")
 
     def run_many(self, transaction: Transaction, rows: Sequence[Any]) -> int:
-        """Run it for each row of parameters; how many rows changed."""
-        # After an error, only a savepoint could let the transaction continue with a part of the rows.
-        may_buffer = (
-            transaction.is_plain
-            and not (transaction.has_savepoints or transaction.is_read_only)
-            and type(rows) in (list, tuple)
-        )
-        bulk = None if may_buffer and len(rows) <= SMALL_BATCH else self._lazy_bulk.get()
-        count = None if bulk is None else bulk.run(transaction, self.literals, rows)
-        if count is not None:
-            return count
-        if not may_buffer:
-            return self._run_each(transaction, rows)
-        count = 0
-        try:
-            for done, row in enumerate(rows):
-                changed = (buffer := self.short[0]) and buffer(self, row, transaction)
-                if changed is None:
-                    return count + self._run_each(transaction, rows[done:])
-                count += changed
-        finally:
-            transaction.given_values.former = {}
-        return count
-
-    def _run_each(self, transaction: Transaction, rows: Sequence[Any]) -> int:
-        """Run the general form for each row of parameters."""
-        if self.shape.kind == "INSERT" and self._serves(rows):
-            count = run_inserts(self._call, transaction, map(self.bind, rows))
-            if count is not None:
-                return count
+        """Run it for each row of parameters, as one batch if that has the same result. Return the row count."""
+        if len(rows) > 1 and not self.statement.calls_routines and (batch := self.statement.batch.get()) is not None:
+            with suppress(NeedsTypedPlan):
+                bound = [*map(self.bind, yielding(rows))]
+                if batch.equals_separate_runs(bound):
+                    return batch.call(transaction, (bound,))
         count = 0
         for row in rows:
             try:
@@ -285,29 +231,11 @@ class PlannedStatement:
             count += planned.run(transaction, values)
         return count
 
-    def _serves(self, rows: Sequence[Any]) -> bool:
-        """Whether no row of parameters needs a typed plan."""
-        if any(slot.mode != ASSIGN for slot in self.statement.slots):
-            try:
-                for row in rows:
-                    self.bind(row)
-            except NeedsTypedPlan:
-                return False
-        return True
-
 
 _copy_slots: Final = define(
     "copy", ["def copy(old, new):", *(f"    new.{name} = old.{name}" for name in PlannedStatement.__slots__)], {}
 )
 """Generated, because a loop over `setattr` takes longer than a small statement."""
-
-
-def _compile_short(steps: int, planned: Any, parameters: Parameters, last: object) -> Any:
-    short = planned.short[steps] = planned.statement.short(steps)
-    return short and short(planned, parameters, last)
-
-
-_UNCOMPILED: Final = [partial(_compile_short, steps) for steps in range(1 + (COMMITS | LOCKS | LOGS))]
 
 
 def _column_info(column: Any) -> ColumnInfo:

@@ -92,6 +92,7 @@ class SessionCoordination(SessionLocks):
             if call != (method, arguments):
                 raise ConflictError("a concurrent transaction changed the arguments of a notification or advisory lock")
             return result
+        self.settle()
         result = running.shielded(getattr(self, method), *arguments)
         if values.statement is not None:
             values.statement.setdefault(_CALLS, []).append(((method, arguments), result))
@@ -158,7 +159,7 @@ class SessionCoordination(SessionLocks):
         if store is not None:
             position = self.position
             self._lock_tables([store], modes.AWAIT_WRITERS, True)
-            self._unlock_from(position)
+            self.unlock_from(position)
 
     def exclude_writers(self, transaction: Transaction, table_id: int) -> None:
         """Take a SHARE lock without making writers queue behind a long transaction.
@@ -303,9 +304,9 @@ class SessionCoordination(SessionLocks):
             with suppress(ClusterError):
                 self._reach_leader()
 
-    def undo_effects(self, length: int) -> None:
-        """Also return to the session-level advisory locks of that moment."""
-        super().undo_effects(length)
+    def undo_effects(self) -> None:
+        """Also return to the earlier session-level advisory locks."""
+        super().undo_effects()
         while self._owed:
             lock, difference = self._owed.popitem()
             count = self.advisory[lock] + difference
@@ -347,6 +348,7 @@ class SessionCoordination(SessionLocks):
     def notify(self, channel: str | None, payload: str | None) -> None:
         """Send a notification when the transaction commits."""
         self.active = True
+        self.effects.append(partial(self.notifications.rollback_to, len(self.notifications.pending)))
         self.notifications.notify(channel or "", payload or "")
 
     def listen(self, channel: str, listens: bool) -> None:

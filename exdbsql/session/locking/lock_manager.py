@@ -1,83 +1,53 @@
 """The locks of a database: a lock table in this process and, in a cluster, the leader's."""
 
-from collections.abc import Collection, Hashable
+from collections.abc import Collection
 from itertools import count
 from math import inf
 from time import monotonic
-from typing import Final
+from typing import Final, Protocol
 
 from exdbsql.cluster.host.lock_calls import LockCalls
-from exdbsql.cluster.locks.table import ALL, WAITING, LockInfo, LockRequest, LockTable, Owner, Space, describe
+from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTable, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.engine.txn.lock_needs import Need
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.base.lock_modes import EXCLUSION, RELATIONS
+from exdbsql.schema.base.lock_modes import RELATIONS
 from exdbsql.schema.base.locks import new_lock
 
 _WAITING_SESSIONS: Final = ("waiting sessions",)
 """A guard that makes all optimistic commits of a standalone database take locks."""
 
-KEYED_SPACES: Final = ("row", "unique")
-"""The kinds of spaces with thin locks in which only equal keys conflict."""
 
+class Locks(Protocol):
+    """A lock table as a session uses it. `LocalLocks` is in this process, and `LockCalls` reaches the leader's."""
 
-class ThinLocks:
-    """The latest row locks of a transaction.
+    def acquire(self, *requests: LockRequest) -> Call | int:
+        """Request locks of one owner in turn. Return the outcome, or a call that will have it."""
 
-    The first `copied` of the `needs` are in the lock table. So is a later one for which the transaction has waited.
-    """
+    def poll(self, request: LockRequest) -> None:
+        """Called regularly during a wait. It raises an error if no answer can come."""
 
-    __slots__ = ("copied", "needs", "owner")
+    def unlock(self, request: LockRequest) -> None:
+        """Undo a request."""
 
-    def __init__(self, owner: Owner) -> None:
-        self.owner, self.copied = owner, 0
-        self.needs: list[Need] = []
+    def release(self, owner: Owner, session_ends: bool = False) -> None:
+        """Release the locks of a transaction or a session."""
 
 
 class LocalLocks:
-    """A thread-safe lock table. It has no timer; waiting sessions and guarded commits advance its clock.
-
-    Attributes:
-        thin: the holder of each key that only one transaction has locked, if the table knows no other interest in it.
-            Such a lock costs this one entry. A request for the key first moves its holder's thin locks into the table.
-        spaces: the spaces that the table knows.
-    """
+    """A thread-safe lock table. It has no timer; waiting sessions and guarded commits advance its clock."""
 
     def __init__(self, weak: WeakLocks) -> None:
         self._table = LockTable()
         self._weak = weak
         self._has_strong_locks = False
         self.mutex = new_lock()
-        self.guarded, self.spaces = self._table.guarded, self._table.spaces
-        self.is_free, self.holds = self._table.is_free, self._table.holds
-        self.thin: dict[tuple[Space, Hashable], ThinLocks] = {}
-
-    def inflate(self, *holders: ThinLocks) -> None:
-        """Move the thin locks of some transactions into the table. The caller holds the mutex."""
-        for locks in holders:
-            for resource, mode in locks.needs[locks.copied :]:
-                self._table.grant(LockRequest(locks.owner, resource[0], {resource[1]}, mode))
-                if self.thin.get(resource) is locks:
-                    del self.thin[resource]
-            locks.copied = len(locks.needs)
-
-    def _inflate_holders(self, request: LockRequest) -> None:
-        """Move the thin locks that could conflict with a request into the table."""
-        space, thin = request.space, self.thin
-        if space[0] in KEYED_SPACES and ALL not in request.keys and len(request.keys) <= len(thin):
-            for key in request.keys:
-                if (space, key) in thin:
-                    self.inflate(thin[space, key])
-        elif space[0] in (*KEYED_SPACES, EXCLUSION):
-            self.inflate(*set(thin.values()))
+        self.guarded = self._table.guarded
 
     def acquire(self, *requests: LockRequest) -> Call | int:
         """Return the outcome of one request, or a call that will have it."""
         (request,) = requests
         with self.mutex:
-            if self.thin:
-                self._inflate_holders(request)
             if request.is_strong:
                 self._has_strong_locks = True
                 for held in self._weak.contest(request.keys, cluster_wide=False):
@@ -124,11 +94,7 @@ class LocalLocks:
     def listing(self) -> list[LockInfo]:
         """The held and awaited locks."""
         with self.mutex:
-            self.inflate(*set(self.thin.values()))
             return self._table.listing()
-
-
-Locks = LocalLocks | LockCalls
 
 
 class LockManager:
@@ -156,7 +122,7 @@ class LockManager:
         return (0 if self._replication is None else self._replication.node_id, next(self._sessions))
 
     def note_mode(self, owner: Owner, *, waits: bool) -> None:
-        """Record whether a session uses waiting locks. Its thin locks set no guards, so one guard stands for them."""
+        """Record whether a session uses waiting locks. One guard then covers also its first lock on a table."""
         if self.is_standalone and waits != (owner in self._waiting_sessions):
             with self.local.mutex:
                 self._waiting_sessions ^= {owner}

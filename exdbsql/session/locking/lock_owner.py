@@ -3,8 +3,7 @@
 A wait suspends the thread or fiber. It ends with `lock_timeout`, `statement_timeout`, a cancellation, a deadlock or the
 end of the session.
 
-A transaction's locks are in three places: weak table locks (:mod:`exdbsql.cluster.locks.weak`), thin row locks
-(`LocalLocks.thin`), and the lock tables, for which it keeps a journal.
+Weak table locks stay on the node (:mod:`exdbsql.cluster.locks.weak`). All others are requests to a lock table (`Locks`).
 
 In a cluster, a transaction with waiting locks notes the node's lock epoch before its first lock other than ACCESS
 SHARE. It can commit only while that epoch lasts (:mod:`exdbsql.cluster.replica.lock_epochs`).
@@ -24,24 +23,17 @@ from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.txn.lock_needs import Need
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
 from exdbsql.schema.model.table import REPLICATED
-from exdbsql.session.locking.lock_manager import LockManager, Locks, ThinLocks
+from exdbsql.session.locking.lock_manager import LockManager, Locks
 
 POLL_S: Final = 0.05
 
 MIXED_WAIT_S: Final = 10.0
 """The longest wait for a node-local lock while holding a cluster-wide one. Neither lock table sees such a deadlock."""
-
-MOST_POSTPONED: Final = 32
-"""The most keys whose locks a statement leaves to its commit."""
-
-LONGEST_BACKOFF: Final = 63
-"""The most statements that take their locks at once after commits without locks have failed."""
 
 _FENCED: Final = EXPLICIT & ~ACCESS_SHARE_LOCK
 """The modes whose loss prevents a commit."""
@@ -69,7 +61,6 @@ class LockOwner:
         while_waiting: called repeatedly during a wait for a lock, or None.
         verifies: whether the session may hold table or advisory locks, which a commit must verify.
         grants: counts the granted requests.
-        postponed: the locks that an autocommit statement has left to its commit.
         ended_by: the error with which the loss of a lock has ended the session, or None.
         lock_timeout_s: the setting, or infinity.
     """
@@ -80,7 +71,6 @@ class LockOwner:
         "_engine",
         "_holder",
         "_local",
-        "_thin",
         "_used",
         "active",
         "contested",
@@ -99,8 +89,6 @@ class LockOwner:
         self.awaited: tuple[LockRequest, float] | None = None
         self.verifies = False
         self.grants = 0
-        self.postponed: Sequence[LockRequest] = ()
-        self._backoff = self._eager_statements = 0
         self.ended_by: Error | None = None
         self.lock_timeout_s = inf
         self._engine, self._running = engine, running
@@ -109,7 +97,7 @@ class LockOwner:
         self._held: dict[tuple[Space, int], set[Hashable]] = {}
         self._used: set[Locks] = set()
         self._used_for_session: set[Locks] = set()
-        self._local, self._thin = manager.local, ThinLocks(self.owner)
+        self._local = manager.local
         self._holder = manager.weak.holders[self.owner] = WeakHolder(self.owner)
         self.weak, self.contested = self._holder.entries, manager.weak.contested
         self.on_wait: Callable[[], None] = lambda: None
@@ -191,45 +179,10 @@ class LockOwner:
                     return False
         return True
 
-    def take(self, needs: Iterable[Need]) -> bool:
-        """Take thin locks in a standalone database. Return False, perhaps holding some, if the lock table must decide.
-
-        The caller has taken a weak lock, so `active` is set.
-        """
-        local, own = self._local, self._thin
-        with local.mutex:
-            need = None
-            try:
-                for need in needs:
-                    if local.spaces and need[0][0] in local.spaces and not local.is_free(self.owner, *need[0]):
-                        return False
-                    if local.thin.setdefault(need[0], own) is not own:
-                        return False
-                    own.needs.append(need)
-            except BaseException:  # Ctrl-C must not leave a lock behind
-                if need is not None and local.thin.get(need[0]) is own:
-                    own.needs.append(need)
-                raise
-        return True
-
-    def _journal_thin_locks(self) -> None:
-        """Turn the thin locks into entries of the journal, one each, so that positions stay valid."""
-        own = self._thin
-        if own.needs:
-            self._used.add(self._local)
-            with self._local.mutex:
-                self._local.inflate(own)
-                for (space, key), mode in own.needs:
-                    held = set() if mode == PROBE else self._held.setdefault((space, mode), set())
-                    self._journal.append((self._local, LockRequest(self.owner, space, {key} - held, mode)))
-                    held.add(key)
-                own.needs.clear()
-                own.copied = 0
-
     @property
     def position(self) -> int:
         """The number of granted requests."""
-        return len(self._journal) + len(self._thin.needs)
+        return len(self._journal)
 
     def acquire(
         self,
@@ -251,7 +204,6 @@ class LockOwner:
 
     def acquire_all(self, wanted: Iterable[Wanted], *, waits: bool = True, lease_s: float = 0.0) -> bool:
         """Like `acquire`, for several spaces and modes. The leader gets one message. Some may stay locked after False."""
-        self._journal_thin_locks()
         cluster, remote = self.manager.cluster, []
         for space, keys, mode, cluster_wide in wanted:
             held = self._held.setdefault((space, mode), set())
@@ -264,36 +216,11 @@ class LockOwner:
                     return False
         return cluster is None or not remote or self._acquire(cluster, remote)
 
-    def postpone(self, wanted: Iterable[Wanted]) -> bool:
-        """Try to leave all row locks of an autocommit statement to its commit, which saves a round trip.
-
-        The leader appends that commit only if the locks are free, and certification checks that the rows are unchanged.
-        Otherwise it fails with a conflict. The caller must then call `back_off` and run the statement with locks.
-        """
-        if self._eager_statements:
-            self._eager_statements -= 1
-            return False
-        cluster, requests, size = self.manager.cluster, [], 0
-        if cluster is None or self._journal:
-            return False
-        for space, keys, mode, cluster_wide in wanted:
-            size += len(keys)
-            if not cluster_wide or mode == PROBE or size > MOST_POSTPONED:
-                return False
-            requests.append(LockRequest(self.owner, space, tuple(keys), mode))
-        self.postponed, self.active = requests, True
-        return True
-
-    def back_off(self) -> None:
-        """A commit with postponed locks has failed. If that recurs, the next statements take their locks at once."""
-        self.postponed = ()
-        self._eager_statements, self._backoff = self._backoff, min(2 * self._backoff + 1, LONGEST_BACKOFF)
-
     def for_commit(self, *, has_ddl: bool) -> CommitLocks | None:
         """What a replicated commit asks of the lock server. If it succeeds, the caller must end the transaction."""
         releases = len(self._used) > (self._local in self._used) and not (self.verifies or has_ddl)
-        if releases or self.postponed or self.epoch is not None:
-            return CommitLocks(self.owner, self.postponed, releases, self.epoch)
+        if releases or self.epoch is not None:
+            return CommitLocks(self.owner, (), releases, self.epoch)
         return None
 
     def _acquire(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
@@ -411,9 +338,8 @@ class LockOwner:
             raise self.ended_by
         self._running.check()
 
-    def _unlock_from(self, position: int) -> None:
-        if self.position > position:
-            self._journal_thin_locks()
+    def unlock_from(self, position: int) -> None:
+        """Release the locks that were taken since a position."""
         while len(self._journal) > position:
             locks, request = self._journal.pop()
             self._held.get((request.space, request.mode), set()).difference_update(request.keys)
@@ -421,7 +347,6 @@ class LockOwner:
 
     def _unlock_some(self, position: int, choose: Callable[[LockRequest], set[Hashable]]) -> None:
         """Release the chosen keys of the requests from a position on."""
-        self._journal_thin_locks()
         for locks, request in self._journal[position:]:
             if keys := choose(request):
                 self._held.get((request.space, request.mode), set()).difference_update(keys)
@@ -438,23 +363,11 @@ class LockOwner:
 
     def release(self) -> None:
         """Release the transaction's locks."""
-        local, own = self._local, self._thin
-        if own.needs:
-            with local.mutex:
-                if own.copied:
-                    self._used.add(local)
-                    del own.needs[: own.copied]
-                for need in own.needs:
-                    local.thin.pop(need[0], None)
-                own.needs.clear()
-                own.copied = 0
         self.weak.clear()
         self.epoch = None
-        if self.postponed:
-            self.postponed, self._backoff = (), self._backoff // 2
         if self.contested or self._holder.registered:
             for _, cluster_wide in self.manager.weak.to_release(self._holder):
-                self._used.add((cluster_wide and self.manager.cluster) or local)
+                self._used.add((cluster_wide and self.manager.cluster) or self._local)
         if self._used:
             self._journal.clear()
             self._held.clear()

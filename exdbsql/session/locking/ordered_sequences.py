@@ -4,12 +4,10 @@ A value belongs to the statement that drew it. The statement draws as many as it
 doubles its draws. Before it ends, it gives back what it has not used. It also does so after it has taken a lock whose
 previous holder may have committed later values.
 
-A short change would need two round trips, because its locks depend on its values. With waiting locks, it therefore
-makes a trial run with placeholders, and requests the values and the locks in one message.
+A single value for the primary key of the statement's table comes with the lock on that key, which saves a round trip.
 """
 
-import itertools
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from operator import length_hint
@@ -17,21 +15,18 @@ from typing import Any, Final
 
 from exdbsql.cluster.locks.client import SequenceCall
 from exdbsql.cluster.locks.sequences import DROPPED, EXHAUSTED, UNORDERED, Drawn, Ticket
-from exdbsql.cluster.locks.table import LockRequest
+from exdbsql.cluster.locks.table import Space
 from exdbsql.commands.planning.statement_cache import PlannedStatement
+from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.sequences import Position, exhausted
-from exdbsql.engine.txn.session_sequences import SessionValues
-from exdbsql.schema.base.lock_modes import PROBE, REPLACED
 from exdbsql.schema.errors import ClusterError, Error, ProgrammingError
 from exdbsql.schema.model.table import REPLICATED, Sequence
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
-from exdbsql.session.locking.lock_owner import LockOwner, Wanted
+from exdbsql.session.locking.lock_owner import LockOwner
 from exdbsql.session.owner import SessionOwner
 
 LARGEST_GUESS: Final = 4096
 """The most values that a statement draws without knowing that it needs them."""
-
-_INTEGER_MAX: Final = 2**31 - 1
 
 
 @dataclass(slots=True)
@@ -48,23 +43,11 @@ class _Draw:
     grants: int
 
 
-def placeholders(sequence: Sequence) -> Iterator[int]:
-    """Values from the far end of a sequence, which no row is likely to have. They fit its column."""
-    end = sequence.maximum if sequence.increment > 0 else sequence.minimum
-    if sequence.owned_by is None:
-        end = max(-_INTEGER_MAX, min(end, _INTEGER_MAX))
-    return itertools.count(end, -1 if sequence.increment > 0 else 1)
-
-
 class OrderedSequences:
-    """The :class:`~exdbsql.engine.txn.session_sequences.OrderedSource` of one session.
-
-    Attributes:
-        trial_sequence: the sequence of the running statement, if a trial run should precede it.
-    """
+    """The :class:`~exdbsql.engine.txn.session_sequences.OrderedSource` of one session."""
 
     def __init__(self, locks: LockOwner, database: SessionOwner) -> None:
-        self.trial_sequence: Sequence | None = None
+        self._inserted: str | None = None
         self._locks, self._database, self._engine = locks, database, database.engine
         self._draws: dict[int, _Draw] = {}
         self._in_statement = self._is_node_local = False
@@ -72,7 +55,6 @@ class OrderedSequences:
 
     def run(
         self,
-        session: SessionValues,
         planned: PlannedStatement | None,
         rows: int | None,
         function: Callable[..., Any],
@@ -84,9 +66,8 @@ class OrderedSequences:
         try:
             self._in_statement, self._expected = True, rows or 1
             if planned is not None and planned.writes:
-                session.statement = {}  # a statement that runs again reuses its values
                 self._is_node_local = _is_node_local(planned)
-                self.trial_sequence = self._only_sequence(planned) if rows is None else None
+                self._inserted = planned.statement.written_table if planned.shape.kind == "INSERT" else None
             result = function(*arguments)
             if self._draws:
                 self._give_back()
@@ -97,22 +78,14 @@ class OrderedSequences:
             raise
         finally:
             self._in_statement = self._is_node_local = False
-            self._expected, self.trial_sequence, session.statement = 1, None, None
+            self._expected, self._inserted = 1, None
             self._draws.clear()
-            session.former.clear()
 
     def from_blocks(self, planned: PlannedStatement, demand: dict[Sequence, int]) -> dict[Sequence, int]:
         """The part of a short change's demand that this node's blocks must meet."""
         if _is_node_local(planned) or not self._has_server:
             return demand
         return {sequence: number for sequence, number in demand.items() if not self._is_ordered(sequence)}
-
-    def _only_sequence(self, planned: PlannedStatement) -> Sequence | None:
-        demand = planned.statement.sequence_demand.get() if planned.writes_replicated and planned.is_short else None
-        if demand is None or len(demand) != 1:
-            return None
-        (sequence,) = demand
-        return sequence if self._has_server and self._is_ordered(sequence) else None
 
     @property
     def _has_server(self) -> bool:
@@ -144,7 +117,8 @@ class OrderedSequences:
             return None
         total = 0 if draw is None else draw.total
         number = self._expected - total if total < self._expected else max(self._expected, min(total, LARGEST_GUESS))
-        answer = self._call(SequenceCall(self._locks.owner, sequence.id, number))
+        spaces = self._key_spaces(sequence) if number == 1 else ()
+        answer = self._call(SequenceCall(self._locks.owner, sequence.id, number, spaces=spaces))
         if answer == EXHAUSTED:
             raise exhausted(sequence)
         if answer == DROPPED:
@@ -157,18 +131,12 @@ class OrderedSequences:
             )
         return answer.first
 
-    def draw_with_locks(self, sequence: Sequence, taken: list[int], wanted: Iterable[Wanted]) -> None:
-        """Draw a value for each placeholder that a trial run has taken, with the locks of that run if they are free."""
-        locks, requests, spaces = self._locks, [], []
-        for space, keys, mode, cluster_wide in wanted:
-            if mode == REPLACED and [*keys] == taken:
-                spaces.append(space)
-            elif cluster_wide and mode != PROBE and (new := [one for one in keys if not locks.holds(space, one, mode)]):
-                requests.append(LockRequest(locks.owner, space, new, mode))
-        self._expected, version = len(taken), self._engine.head[0]
-        answer = self._call(SequenceCall(locks.owner, sequence.id, len(taken), None, requests, spaces))
-        if isinstance(answer, Drawn):
-            self._draws[sequence.id] = _Draw(iter(answer.values), answer.ticket, answer.number, version, locks.grants)
+    def _key_spaces(self, sequence: Sequence) -> tuple[Space, ...]:
+        """The lock space of the rows that the statement inserts, if the sequence gives their whole primary key."""
+        store = self._engine.tables.get(self._inserted or "") if self._locks.waits else None
+        if store is None or (key := store.definition.primary_key) is None:
+            return ()
+        return (rows_of(store),) if (store.name, *key.columns) == sequence.owned_by else ()
 
     def discard(self, sequence_id: int) -> None:
         """Forget the values that the running statement has drawn in advance."""

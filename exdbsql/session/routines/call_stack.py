@@ -1,9 +1,7 @@
 """The running routines of a session, and the snapshots of their statements.
 
-1. A call costs one `Activation`. The calling statement is suspended only when the routine needs that.
-2. Before it is suspended, that statement locks the rows that it has written. If they have changed, it runs again.
-3. Under READ COMMITTED, each statement of a volatile routine sees the latest commits. The other routines use the
-   snapshot of the calling statement.
+Under READ COMMITTED, each statement of a volatile routine sees the latest commits. The other routines use the snapshot
+of the calling statement.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -12,14 +10,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.engine.txn.lock_needs import Rerun
-from exdbsql.engine.txn.transaction import Suspension, Transaction
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.recursion import in_new_segment
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.session.transactions.read_committed import follow_in_routine
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
@@ -46,8 +41,8 @@ class Activation:
         frames: the estimated Python frames in its segment. Before it runs, only those of the call itself.
         is_volatile: whether its statements take new snapshots.
         is_series: whether it only calls the triggers of a statement.
-        is_ready: whether the transaction is between statements while the routine's own code runs.
-        saved: what ending the suspension restores, if this call has suspended a statement.
+        is_root: whether it stands for a client's CALL or DO.
+        has_snapshot: for a routine that is not volatile, whether one of its statements has run.
         running: its statement that may call routines, or None.
         tables: the row types and rows of its transition tables.
         may_commit: whether it may end the transaction.
@@ -57,8 +52,7 @@ class Activation:
     caller: "Activation | None"
     depth: int
     is_volatile: bool
-    is_ready = may_commit = is_series = False
-    saved: tuple[Suspension | None, Any] | None = None
+    is_root = has_snapshot = may_commit = is_series = False
     running: PlannedStatement | str | None = None
     tables = NO_TABLES
     subtransactions = 0
@@ -71,6 +65,7 @@ class CallStack:
     Attributes:
         top: the innermost one. Outside routines it is a root with the depth 0.
         unused: the transaction that a procedure has begun, until it runs a statement.
+        handlers: the number of open exception blocks.
     """
 
     def __init__(self, session: "Session") -> None:
@@ -78,15 +73,17 @@ class CallStack:
         root.caller, root.depth, root.is_volatile, root.running = None, 0, False, "statement"
         session.block.has_outer_statement = self.has_outer_statement
         self.unused: Transaction | None = None
+        self.handlers = 0
         self._session, self._locks = session, session.coordination
 
     def run(self, activation: Activation, function: Callable[..., Any], txn: Transaction, inputs: Sequence[Any]) -> Any:
         """Call the function of a routine."""
         caller = activation.caller = self.top
         depth = activation.depth = caller.depth + 1
-        if txn.needs is not None:
-            txn.needs.has_routines = True
-        start = txn.statement_start
+        start, pinned = txn.statement_start, None
+        if start is None and (depth == 1 or not activation.is_volatile) and not activation.is_root:
+            # The caller reads the transaction itself, so it must get its snapshot back.
+            pinned, txn.keeps_versions = (txn.keeps_versions, txn.snapshot, txn.position, len(txn.open_journal())), True
         try:
             self.top = activation
             if start is not None and activation.is_volatile and not activation.is_series:
@@ -102,59 +99,35 @@ class CallStack:
                 raise too_deep()
             activation.frames = 0
             return in_new_segment(lambda: function(txn, *inputs))
-        except Rerun as rerun:
-            if depth == 1 and rerun.needs is None:
-                raise rerun.stale from None
-            raise
         finally:
             self.top = caller
             if start is not None:
                 txn.statement_start = start
             if depth == 1:
-                self._locks.in_routine, self.unused = False, None
-            if activation.saved is not None:
-                suspension, self._locks.selected = activation.saved
-                txn.resume(suspension)
-                if txn.needs is not None:
-                    txn.needs.length = txn.undo_length
+                self._locks.in_routine, self.unused, self.handlers = False, None, 0
+            if pinned is not None:
+                txn.keeps_versions = pinned[0]
+                if txn.snapshot != pinned[1] and len(txn.open_journal()) == pinned[3]:
+                    txn.snapshot, txn.position = pinned[1:3]
 
-    def make_ready(self, activation: Activation, txn: Transaction) -> None:
-        """Let a routine run statements."""
-        caller, locks = activation.caller, self._locks
-        assert caller is not None
-        if caller.running is None and caller.is_volatile:  # an expression of that routine has called this one
-            if not caller.is_ready:
-                self.make_ready(caller, txn)
-            if activation.is_volatile:
-                activation.is_ready = True
-                return
-            self.follow(txn, replicated=True)
-        if txn.needs is not None:
-            locks.lock_so_far(txn, txn.needs)
-        saved = txn.suspension, locks.selected
-        try:
-            txn.suspend()
-        except ConflictError as conflict:
-            raise Rerun(conflict) from None
-        activation.saved, activation.is_ready, locks.selected = saved, True, []
+    def wants_snapshot(self, txn: Transaction) -> bool:
+        """Under READ COMMITTED, whether the next statement takes a new snapshot. Optimistic DDL must keep its own.
 
-    def follow(self, txn: Transaction, *, replicated: bool) -> None:
-        """Take the snapshot for a statement of a volatile routine."""
-        if self.follows(txn):
-            if self._session.consistency.catches_up:
-                self._session.consistency.before_snapshot(uses_replicated=replicated)
-            follow_in_routine(txn)
-
-    def follows(self, txn: Transaction) -> bool:
-        """Whether the statements of volatile routines take new snapshots. Optimistic DDL must keep its own."""
-        locks = self._locks
-        return txn.isolation == READ_COMMITTED and txn.former is None and (locks.waits or locks.defining is None)
+        A routine that is not volatile takes one at most, if an expression of a volatile routine has called it.
+        """
+        activation, locks = self.top, self._locks
+        if txn.former is not None or (locks.defining and not locks.waits):
+            return False
+        if activation.is_volatile:
+            return True
+        caller, has_snapshot, activation.has_snapshot = activation.caller, activation.has_snapshot, True
+        return not has_snapshot and caller is not None and caller.running is None and caller.is_volatile
 
     def has_outer_statement(self) -> bool:
         """Whether a statement other than CALL and DO has called one of the running routines."""
         activation = self.top
         while (caller := activation.caller) is not None:
-            if caller.running is not None and not (activation.is_ready and activation.saved is None):
+            if caller.running is not None and not activation.is_root:
                 return True
             activation = caller
         return False

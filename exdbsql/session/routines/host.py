@@ -12,7 +12,6 @@ from exdbsql.commands.result_rows import ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
-from exdbsql.engine.txn.lock_needs import Rerun
 from exdbsql.engine.txn.routine_host import (
     Columns,
     NestedStatement,
@@ -24,6 +23,7 @@ from exdbsql.engine.txn.routine_host import (
 )
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl
@@ -136,11 +136,11 @@ class SessionHost:
         self.stack.run(activation, partial(self._compile_block, body), txn, ())
 
     def _in_root(self, txn: Transaction, work: Callable[[Transaction], Any]) -> Any:
-        """A client's CALL or DO has no state that would have to be suspended."""
+        """A client's CALL or DO reads no table itself, and may commit."""
         if self.stack.top.depth:
             return work(txn)
         activation = Activation()
-        activation.is_volatile = activation.is_ready = True
+        activation.is_volatile = activation.is_root = True
         if self._block.autocommitting:
             self._block.transaction, activation.may_commit = txn, True
         return self.stack.run(activation, work, txn, ())
@@ -180,9 +180,8 @@ class SessionHost:
     def use_block(self, txn: Transaction) -> None:
         """Prepare for work on the session's transaction block, which a replay cannot repeat."""
         if txn.former is not None:
-            raise Rerun(ConflictError("a concurrent transaction changed the statements that a routine executes"))
-        if not self.stack.top.is_ready:
-            self.stack.make_ready(self.stack.top, txn)
+            raise ConflictError("a concurrent transaction changed the statements that a routine executes")
+        self._block.locks.settle()
         self._block.transaction, self.stack.unused = txn, None  # an autocommit statement has not entered it there
         if txn.log is not None and (not txn.log or txn.log[-1] is not None):
             txn.log.append(None)
@@ -197,19 +196,16 @@ class SessionHost:
     def begin_subtransaction(self, txn: Transaction) -> Any:
         """Return a mark for `end_subtransaction`."""
         activation = self.stack.top
-        if not activation.is_ready:
-            self.stack.make_ready(activation, txn)
-        mark = txn.has_savepoints, txn.suspension, activation.subtransactions, self._block.savepoint(txn)
+        mark = self.stack.handlers, activation.subtransactions, self._block.savepoint(txn)
+        self.stack.handlers += 1
         activation.subtransactions += 1
         return mark
 
     def end_subtransaction(self, txn: Transaction, mark: Any, *, undo: bool) -> None:
         """Keep or undo what has happened since the mark."""
-        has_savepoints, suspension, self.stack.top.subtransactions, savepoint = mark
+        self.stack.handlers, self.stack.top.subtransactions, savepoint = mark
         if undo:
-            txn.resume(suspension)
             self._block.go_back(txn, savepoint)
-        txn.has_savepoints = has_savepoints
 
     def caught(self, problem: BaseException) -> Error | None:
         """The error that an exception handler may see. Cancellations and failures of the node or session pass."""
@@ -221,6 +217,12 @@ class SessionHost:
             return None
         if problem.sqlstate == states.QUERY_CANCELED and not problem.is_raised:
             return None
+        if (
+            isinstance(problem, ConflictError)
+            and not problem.is_raised
+            and self._block.modes.isolation == READ_COMMITTED
+        ):
+            return None  # PostgreSQL has no such error at this level, and a new attempt may succeed.
         self.session.redact(problem)
         return problem
 

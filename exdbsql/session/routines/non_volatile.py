@@ -16,7 +16,7 @@ class NonVolatilePlan(NestedPlan):
     def run(self, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
         """As `NestedPlan.run`."""
         start = txn.statement_start
-        if start is None or not start.has_changed(txn, self.plan().tables):
+        if start is None or (start.snapshot == txn.snapshot and not start.has_written(self.plan().tables)):
             return NestedPlan.run(self, txn, values)
         if self._at_start is None:
             variables = copy(self._variables)

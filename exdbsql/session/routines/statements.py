@@ -1,24 +1,22 @@
-"""The queries and changes of routines. They take the steps of :mod:`exdbsql.session.pipeline`, up to the row locks."""
+"""The queries and changes of routines. They take the steps of :mod:`exdbsql.session.pipeline`, up to the run."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.commands.planning.procedures import plan_do
-from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement, StatementCache
+from exdbsql.commands.planning.statement_cache import PlannedStatement, StatementCache
 from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.catalog import definitions_in_force
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.engine.query.codegen.write_fast_path import LOCKS
 from exdbsql.engine.query.prepare import Bound
-from exdbsql.engine.txn.lock_needs import Rerun
 from exdbsql.engine.txn.routine_host import Columns, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.statements import first_keywords
-from exdbsql.schema.errors import ConflictError, NotSupportedError
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.session.routines.call_stack import Activation, CallStack
+from exdbsql.session.routines.call_stack import CallStack
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
@@ -68,19 +66,15 @@ class NestedPlan:
         else:
             bound, self.uses = self._prepare(cache)
         planned = PlannedStatement(bound)
-        planned.converters = [_unchanged] * len(planned.converters)
         planned.bind = _unchanged  # for CREATE TABLE AS
-        if self._read_only and (planned.changes_rows or planned.writes and not planned.locks_rows):
+        if self._read_only and (planned.changes_rows or planned.writes and planned.is_call):
             what = "SELECT FOR UPDATE" if planned.shape.kind == "SELECT" else planned.shape.kind
             raise NotSupportedError(f"{what} is not allowed in a non-volatile function")
         if plans.authorization.identity is not None:
             plans.authorization.authorize(planned)
         statement = planned.statement
         columns = None if statement.columns is None else tuple((one.name, one.type) for one in statement.columns)
-        tables = [dictionary.tables.get(name) for name in planned.tables]
-        is_private = not statement.calls_routines and all(table and table.is_temporary for table in tables)
-        self._has_shared_rows = planned.locks_rows and not is_private
-        self._only_inserts = planned.shape.kind == "INSERT" and not planned.read_tables
+        self._only_inserts = planned.shape.kind == "INSERT" and not (planned.read_tables or statement.calls_routines)
         self.called = statement.procedure and statement.procedure.routine
         if columns != self.columns:
             self.columns = columns
@@ -108,95 +102,57 @@ class NestedPlan:
 
     def run(self, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
         """Return the rows, or else the number of changed rows."""
-        planned, plans, locks, activation = self.planned, self._plans, self._locks, self._stack.top
-        outcome: list[Row] | int | None
+        stack, locks = self._stack, self._locks
+        planned, activation = self._before_run(txn), stack.top
+        if len(values) != len(self.uses):
+            raise NotSupportedError("a change of definitions has changed the variables of a running statement")
         if self._tables:
             values = self.with_tables(values)
-        if (
-            self._is_repeated
-            and txn.is_plain
-            and planned.dictionary is plans.catalog.dictionary
-            and self._cache is plans.statements
-            and (
-                txn.isolation != READ_COMMITTED
-                or not activation.is_volatile
-                or (
-                    txn.snapshot == self._engine.head[0]
-                    and (
-                        not self._consistency.catches_up
-                        or (self._only_inserts and locks.waits)  # its locks reveal each commit that matters to it
-                        or self._consistency.has_lease()
-                    )
-                )
-            )
-            and (activation.is_volatile or activation.is_ready or activation.caller.running is not None)  # type: ignore[union-attr]  # never the root
-        ):
-            if locks.waits and planned.table_locks not in locks.weak:
-                locks.lock_weakly(planned.table_locks)
-            if locks.contested or planned.dictionary is not plans.catalog.dictionary:
-                pass  # `WeakLocks` requires that these tests follow the lock
-            elif (read := planned.read) is not None:
-                if (outcome := read(planned.literals, values, txn.snapshot, txn.by_table)) is not None:
-                    return outcome
-            elif (short := planned.short[LOCKS if locks.waits else 0]) is not None and self._may_be_short(txn):
-                if not activation.is_ready:
-                    self._stack.make_ready(activation, txn)
-                changed: list[Row] | int | None = short(planned, values, txn)
-                if changed is not None:
-                    return changed
+        if planned.read is not None and self._is_repeated and txn.is_plain:
+            rows = planned.read(planned.literals, values, txn.snapshot, txn.by_table)
+            if rows is not None:
+                return rows
         self._is_repeated = True
-        while True:
-            try:
-                return self._run_general(activation, txn, values)
-            except DefinitionsChanged:
-                continue
-
-    def _may_be_short(self, txn: Transaction) -> bool:
-        """A replay needs the sequence values that only the general form records."""
-        return not (txn.is_read_only or txn.former) and (txn.log is None or self._locks.waits)
-
-    def _run_general(self, activation: Activation, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
-        session, stack, locks = self._session, self._stack, self._locks
-        locks.check_cancelled()
-        stack.unused = None
-        if not activation.is_ready:
-            stack.make_ready(activation, txn)
-        planned = self.plan()
-        if len(values) != len(self._tables) + len(self.uses):
-            raise NotSupportedError("a change of definitions has changed the variables of a running statement")
-        if planned.changes_rows:
-            if txn.former is None:
-                session.check_may_run(planned)
-            if txn.catalog is not None and self._plans.authorization.identity is not None:
-                self._plans.authorization.authorize(planned)
-        session.pipeline.lock_weakly(planned.table_locks)
-        if activation.is_volatile:
-            stack.follow(txn, replicated=planned.uses_replicated)
-        if planned.dictionary is not self._plans.catalog.dictionary:
-            raise DefinitionsChanged
-        if txn.catalog is not None:
-            txn.note_reads(planned.read_tables)
-        txn.check_tables(planned.tables)
-        activation.running = planned if planned.locks_rows or not planned.writes else None
-        activation.subtransactions += self._is_dynamic  # a procedure that EXECUTE calls cannot commit
+        activation.running = None if planned.is_call else planned
+        activation.subtransactions += self._is_dynamic  # A procedure that EXECUTE calls cannot commit.
+        if self._only_inserts and txn.trigger_depth and not stack.handlers:
+            locks.repeated = self
         try:
-            call, values = planned.statement.call, planned.literals + values
-            if self._has_shared_rows and locks.waits and txn.former is None:
-                return self._run_locking(txn, call, values)
-            outcome: list[Row] | int = call(txn, values)
+            outcome: list[Row] | int = planned.statement.call(txn, planned.literals + values)
             return outcome
         finally:
-            activation.running = None
+            activation.running = locks.repeated = None
             activation.subtransactions -= self._is_dynamic
 
-    def _run_locking(self, txn: Transaction, call: Callable[..., Any], values: tuple[Any, ...]) -> list[Row] | int:
-        try:
-            outcome: list[Row] | int = self._locks.run(txn, call, values, False)
-            return outcome
-        except ConflictError as conflict:
-            if txn.isolation == READ_COMMITTED:  # only a lost lock causes it, and the outermost statement may recover
-                raise Rerun(conflict) from None
-            raise
+    def _before_run(self, txn: Transaction) -> PlannedStatement:
+        """Take the table locks and the snapshot, and return the plan that is valid for them."""
+        planned, plans, locks = self.planned, self._plans, self._locks
+        self._stack.unused = None
+        follows = txn.isolation == READ_COMMITTED and self._stack.wants_snapshot(txn)
+        if locks.queued_by is self:  # An INSERT reads nothing, and its locks reveal each commit that matters to it.
+            follows = False
+        elif locks.waits:
+            locks.settle()
+        while True:
+            if planned.dictionary is not plans.catalog.dictionary or self._cache is not plans.statements or txn.catalog:
+                planned = self.plan()
+                if planned.changes_rows and txn.catalog and plans.authorization.identity is not None:
+                    plans.authorization.authorize(planned)
+            if planned.changes_rows and txn.former is None and (txn.is_read_only or not txn.by_table):
+                self._session.check_may_run(planned)
+            if locks.waits and (planned.table_locks not in locks.weak or locks.contested):
+                self._session.pipeline.lock_weakly(planned.table_locks)
+            if follows:
+                if self._consistency.catches_up and not (self._only_inserts and locks.waits):
+                    self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
+                txn.refresh()
+            if planned.dictionary is plans.catalog.dictionary:
+                break
+        if txn.catalog is not None:
+            txn.note_reads(planned.read_tables)
+        if txn.snapshot < self._engine.rebuilt_at:
+            txn.check_tables(planned.tables)
+        return planned
 
 
 def _unchanged(value: Any, *_: object) -> Any:

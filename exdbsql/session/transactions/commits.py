@@ -1,6 +1,5 @@
 """Commits and rolls back a session's transactions."""
 
-import itertools
 from collections.abc import Sequence
 from functools import partial
 from time import perf_counter
@@ -20,17 +19,17 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
 from exdbsql.replication.replicator import goes_through_log
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.isolation_levels import REPEATABLE_READ
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.statement_timer import StatementTimer
+from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.consistency import Consistency
-from exdbsql.session.transactions.read_committed import commit_again
+from exdbsql.session.transactions.read_committed import replay
 from exdbsql.session.transactions.transaction_block import TransactionBlock
-from exdbsql.session.transactions.transaction_modes import UNSPECIFIED
 
 
 class Committer:
@@ -64,40 +63,13 @@ class Committer:
         running.thread = BUSY
         try:
             timer.started = perf_counter() if timer.untimed_above or self._commits_wait else None
-            transaction = block.transaction
-            if (
-                transaction is None
-                or not transaction.is_plain
-                or transaction.has_savepoints
-                or transaction.deferred_events is not None
-                or block.cursors
-                or self.settings.before is not None
-                or block.modes.chosen is not UNSPECIFIED
-            ):
-                self.commit_block()
-                return
-            try:
-                try:
-                    self.commit_transaction(transaction)
-                except ConflictError as conflict:
-                    if transaction.log is None:
-                        raise
-                    commit_again(block, self.commit_transaction, conflict)
-            except BaseException:
-                block.rollback()
-                raise
-            # The block has no state besides its transaction, so this is all that `finish` would do.
-            block.transaction = None
-            block.is_explicit = False
-            block.started = 0.0
-            block.autocommitting = block.default_autocommit
-            if block.locks.active:
-                block.locks.end()
+            self.commit_block()
         except Error as error:
             self._guard.redact(error)
             raise
         finally:
             running.thread = running.at_rest
+            self._locks.effects.clear()
             if timer.started is not None:
                 timer.end("COMMIT")
 
@@ -125,45 +97,22 @@ class Committer:
         self._guard.running.thread = BUSY
         block = self._block
         transaction = block.transaction
-        if transaction is not None and transaction.log is not None:
-            marks = len(self._locks.notifications.pending), len(self._locks.effects)
-            try:
+        try:
+            if transaction is not None:
+                has_only_ddl = transaction.catalog is not None and is_repeatable(transaction)
                 try:
-                    self.fire_deferred(transaction)
                     self._commit_any(transaction)
                 except ConflictError as conflict:
-                    commit_again(block, partial(self._commit_replayed, *marks), conflict)
-            except BaseException:
-                block.rollback()
-                raise
-            block.finish()
-            return
-        if transaction is not None and transaction.deferred_events is not None:
-            try:
-                self.fire_deferred(transaction)
-            except BaseException:
-                block.rollback()
-                raise
-        before, cursors = self.settings.before, block.cursors and block.held_cursors
-        transaction = block.take()
-        if transaction is not None:
-            try:
-                self._commit_any(transaction)
-            except BaseException:
-                block.locks.counters.rollbacks += 1
-                block.cursors = cursors
-                if before is not None:
-                    self.settings.go_back(before)
-                raise
-            finally:
-                if transaction.is_open:  # interrupted, or refused by a lock
-                    transaction.rollback()
-                    if block.early is not None:
-                        block.early.drop(block.early.take(transaction))
-                if block.locks.active:
-                    block.locks.end()
-        elif block.locks.active:
-            block.locks.end()
+                    if has_only_ddl:
+                        retry(self._locks, conflict, partial(self._commit_ddl_again, transaction))
+                    elif transaction.log is not None:
+                        retry(self._locks, conflict, self._commit_replayed)
+                    else:
+                        raise
+        except BaseException:
+            block.rollback()
+            raise
+        block.finish()
 
     def fire_deferred(self, transaction: Transaction, at_commit: bool = True) -> None:
         """Fire the deferred triggers, or those that are no longer deferred. They can be cancelled."""
@@ -171,35 +120,30 @@ class Committer:
             fire = partial(self._locks.run_routines, partial(fire_deferred, at_commit=at_commit), transaction)
             self._guard.in_callers_context(self._guard.running.run, fire)
 
-    def _commit_replayed(self, notified: int, effects: int, transaction: Transaction) -> None:
-        """The replay has queued the deferred events again, so the effects of their last firing are undone."""
-        self._locks.notifications.rollback_to(notified)
-        self._locks.undo_effects(effects)
-        self.fire_deferred(transaction)
-        self.commit_transaction(transaction)
-
     def _commit_any(self, transaction: Transaction) -> None:
-        """A transaction with only DDL is executed again after a conflict, so it commits if its statements are valid."""
+        if transaction.deferred_events is not None:
+            self.fire_deferred(transaction)
         if transaction.catalog is None:
             self.commit_transaction(transaction)
-            return
-        if not is_repeatable(transaction):
+        else:
             self._commit_ddl(transaction)
-            return
-        steps = transaction.catalog.steps
-        for attempt in itertools.count(1):
-            try:
-                if attempt > 1:
-                    self._database.catch_up()
-                    transaction = self._in_place_of(transaction)
-                    transaction.open_snapshot()
-                self._commit_ddl(transaction, steps if attempt > 1 else ())
-                return
-            except ConflictError as conflict:
-                if self._locks.has_lost_locks or not self._locks.retries(conflict, attempt):
-                    raise
-            finally:
-                transaction.end()
+
+    def _commit_replayed(self, conflict: ConflictError, _: int) -> None:
+        replay(self._block, conflict)
+        self._commit_any(self._block.enter())
+
+    def _commit_ddl_again(self, former: Transaction, conflict: ConflictError, _: int) -> None:
+        """Execute a transaction with only DDL again, so that it commits if its statements are still valid."""
+        if self._locks.has_lost_locks or former.catalog is None:
+            raise conflict
+        former.end()
+        self._database.catch_up()
+        transaction = self._in_place_of(former)
+        try:
+            transaction.open_snapshot()
+            self._commit_ddl(transaction, former.catalog.steps)
+        finally:
+            transaction.end()
 
     def _commit_ddl(self, transaction: Transaction, steps: Sequence[DdlStatement] = ()) -> None:
         """Execute `steps`, rehearse the commit (R15) and commit. Only the last cannot be cancelled."""
@@ -229,8 +173,6 @@ class Committer:
         """Every transaction of a session commits through this method. If it raises, the caller must roll back."""
         locks = self._locks
         try:
-            if transaction.later is not None:
-                transaction.catch_up()
             if locks.guarded and (
                 not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
             ):
@@ -289,7 +231,7 @@ class Committer:
         """Commit with the steps that notifications, temporary tables, disks and clusters add."""
         temporary = self._block.temporary
         before = temporary.catalog
-        if transaction.position < self._engine.head[1] - WINDOW // 2 and transaction.log is not None:
+        if transaction.position < self._engine.head[1] - WINDOW // 2 and transaction.isolation == READ_COMMITTED:
             transaction.refresh()  # certification would find the snapshot too old
         try:
             if self._locks.notifications.pending:

@@ -17,14 +17,14 @@ write and reads of other tables are not replayed, because this level does not pr
 
 A transaction with waiting locks is never replayed. Its application may have acted on any read that a lock guarded.
 
-`Transaction.log` has the statements since the first write. An entry is the plan, its values, its outcome, the deferred
-constraints, and a `_General` or the (sequence id, value) that a short form took. None stands for what cannot be
-repeated: DDL, and a result of more than `MAX_ROWS` rows.
+`Transaction.log` has the statements since the first write. None stands for what cannot be repeated: DDL, and a result
+of more than `MAX_ROWS` rows.
 """
 
 from collections.abc import Callable, Sequence
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from functools import partial
 from itertools import chain
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -33,12 +33,11 @@ from exdbsql.commands.planning.statement_cache import DefinitionsChanged, Planne
 from exdbsql.common.statement_arguments import sendable
 from exdbsql.engine.mvcc.catalog import definitions_in_force
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
-from exdbsql.engine.txn.lock_needs import Rerun
+from exdbsql.engine.txn.deferral import Deferral
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import ConflictError
-from exdbsql.session.locking.locks import ATTEMPTS
+from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 SHORT_REPLAY: Final = 50
@@ -71,57 +70,58 @@ def _kept(value: Any) -> Any:
     return value
 
 
-class _General(NamedTuple):
-    """How a general form ran: its function, the session's values before it, and what it took from sequences."""
+class _Entry(NamedTuple):
+    """A statement that has run. `before` has the session's values at its start, and `given` what it took from sequences."""
 
+    planned: PlannedStatement
     call: Call
+    values: Any
+    outcome: Any
+    deferral: Deferral
     before: SessionValues
     given: dict[int, list[Any]]
 
 
 def replays_soon(transaction: Transaction | None) -> bool:
-    """Whether a replay is improbable, or brief enough for an event loop."""
-    if transaction is None or not transaction.log or transaction.takes_locks:
+    """Whether a replay is impossible, or brief enough for an event loop."""
+    if transaction is None or not transaction.log:
         return True
     return len(transaction.log) <= SHORT_REPLAY and all(
-        entry is not None and entry[0].is_short and (type(entry[4]) is tuple or entry[4].call is entry[0].run)
-        for entry in transaction.log
+        entry is not None and entry.planned.is_short and entry.call is entry.planned.run for entry in transaction.log
     )
 
 
 def run_logged(block: TransactionBlock, planned: PlannedStatement, call: Call, values: Any) -> Any:
-    """Run a general form and log it. Run it again if another commit came in its way.
+    """Run a statement and log it. After a conflict, replay the earlier ones and run it again."""
+    try:
+        return _attempt(block, planned, call, values)
+    except ConflictError as conflict:
+        return retry(block.locks, conflict, partial(_attempt_again, block, planned, call, values))
 
-    Raises:
-        ConflictError: the earlier statements cannot be repeated; see the module.
-    """
-    locks, session = block.locks, block.given_values
-    notified, effects = len(locks.notifications.pending), len(locks.effects)
-    for attempt in range(1, ATTEMPTS + 1):
-        transaction, before = block.enter(), session.copy()
-        given = session.statement = {}
-        waits = planned.writes and locks.waits
-        try:
-            outcome = (
-                locks.run_planned(planned, transaction, call, values, False) if waits else call(transaction, values)
-            )
-            if planned.writes and not waits:
-                transaction.refresh()
-            break
-        except ConflictError as conflict:
-            if attempt == ATTEMPTS:
-                raise
-            locks.notifications.rollback_to(notified)
-            locks.undo_effects(effects)
-            locks.lost(transaction, conflict)
-            _repeat(block, conflict)
-        finally:
-            session.statement = None
-        if not _is_current(block, planned):
-            raise DefinitionsChanged
+
+def _attempt(block: TransactionBlock, planned: PlannedStatement, call: Call, values: Any) -> Any:
+    transaction, session = block.enter(), block.given_values
+    before = session.copy()
+    given = session.statement = {}
+    try:
+        outcome = call(transaction, values)
+        if planned.writes:
+            transaction.refresh()
+    finally:
+        session.statement = None
     if planned.writes or any(store.name in planned.tables for store in transaction.by_table):
-        _note(transaction, planned, values, outcome, _General(call, before, given))
+        _note(transaction, _Entry(planned, call, values, outcome, transaction.deferral, before, given))
     return outcome
+
+
+def _attempt_again(
+    block: TransactionBlock, planned: PlannedStatement, call: Call, values: Any, conflict: ConflictError, _: int
+) -> Any:
+    block.locks.lost(block.enter(), conflict)
+    replay(block, conflict)
+    if not _is_current(block, planned):
+        raise DefinitionsChanged
+    return _attempt(block, planned, call, values)
 
 
 def log_read(transaction: Transaction, planned: PlannedStatement, parameters: Any, rows: list[Any]) -> None:
@@ -133,36 +133,28 @@ def log_read(transaction: Transaction, planned: PlannedStatement, parameters: An
             except NeedsTypedPlan:
                 planned = planned.typed_for(parameters)
                 values = planned.bind(parameters)
-            _note(transaction, planned, values, rows, ())
+            before = transaction.given_values.copy()
+            _note(transaction, _Entry(planned, planned.run, values, rows, transaction.deferral, before, {}))
             return
 
 
-def _note(transaction: Transaction, planned: PlannedStatement, values: Any, outcome: Any, how: tuple[Any, ...]) -> None:
-    assert transaction.log is not None
-    if type(outcome) is not list:
-        transaction.log.append((planned, values, outcome, transaction.deferral, how))
-    else:  # the caller may change the list that it got
-        is_kept = len(outcome) <= MAX_ROWS
-        transaction.log.append((planned, values, outcome.copy(), transaction.deferral, how) if is_kept else None)
+def _note(transaction: Transaction, entry: _Entry) -> None:
+    if transaction.log is None:  # The statement has set `row_locks`.
+        return
+    if type(entry.outcome) is not list:
+        transaction.log.append(entry)
+    else:  # The caller may change the list that it gets.
+        transaction.log.append(entry._replace(outcome=[*entry.outcome]) if len(entry.outcome) <= MAX_ROWS else None)
 
 
 def follow(block: TransactionBlock) -> None:
-    """Take a new snapshot for the next statement. Raises ConflictError as `run_logged` does."""
+    """Take a new snapshot for the next statement. Errors are those of `replay`."""
     transaction = block.transaction or block.enter()
     try:
         transaction.refresh()
     except ConflictError as conflict:
         block.locks.lost(transaction, conflict)
-        _repeat(block, conflict)
-
-
-def follow_in_routine(transaction: Transaction) -> None:
-    """Under READ COMMITTED, take a new snapshot for a statement of a routine. A conflict ends the outermost statement."""
-    if transaction.isolation == READ_COMMITTED and transaction.former is None:
-        try:
-            transaction.refresh()
-        except ConflictError as conflict:
-            raise Rerun(conflict) from None
+        replay(block, conflict)
 
 
 def _is_current(block: TransactionBlock, planned: PlannedStatement) -> bool:
@@ -173,7 +165,7 @@ def _is_current(block: TransactionBlock, planned: PlannedStatement) -> bool:
     return block.dictionary() is engine.dictionary and planned.statement.dependencies.hold(definitions_in_force(engine))
 
 
-def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
+def replay(block: TransactionBlock, conflict: ConflictError) -> None:
     """Run all statements again, in a transaction that takes the place of the block's.
 
     Raises:
@@ -181,22 +173,18 @@ def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
         Error: what one of them raises on the newest rows, such as a unique violation.
     """
     former = block.enter()
-    entries = former.log or []
-    if block.locks.has_lost_locks or (entries and (former.takes_locks or block.locks.waits)):
+    entries = former.log
+    if entries is None or block.locks.has_lost_locks:
         raise conflict
-    if any(entry is None or not _is_current(block, entry[0]) for entry in entries):
+    if any(entry is None or not _is_current(block, entry.planned) for entry in entries):
         raise conflict
     transaction = block.start()
     transaction.former, transaction.began_at = former, former.began_at
     transaction.is_read_only = False  # it may have become so after its changes
     try:
         marks, block.is_replaying = [transaction.savepoint()], True
-        for planned, values, outcome, transaction.deferral, how in entries:
-            if type(how) is tuple:
-                call, transaction.given_values = planned.run, block.given_values.again({})
-                transaction.given_values.repeat(*how)
-            else:
-                call, transaction.given_values = how.call, how.before.again(how.given)
+        for _, call, values, outcome, transaction.deferral, before, given in entries:
+            transaction.given_values = before.again(given)
             if call(transaction, values) != outcome:
                 raise conflict
             marks.append(transaction.savepoint())
@@ -210,15 +198,3 @@ def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
     transaction.given_values, transaction.log, transaction.former = block.given_values, entries, None
     transaction.deferral, transaction.is_read_only = former.deferral, former.is_read_only
     block.replace(transaction, marks)
-
-
-def commit_again(block: TransactionBlock, commit: Callable[[Transaction], None], conflict: ConflictError) -> None:
-    """After a commit has failed, run all statements again and call `commit`, until it succeeds."""
-    attempt = 1
-    while block.locks.retries(conflict, attempt):
-        _repeat(block, conflict)
-        try:
-            return commit(block.enter())
-        except ConflictError as later:
-            conflict, attempt = later, attempt + 1
-    raise conflict

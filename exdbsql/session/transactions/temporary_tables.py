@@ -11,8 +11,8 @@ from exdbsql.engine.ddl.temporary import execute_temporary, is_empty, names_to_d
 from exdbsql.engine.mvcc.table import TableStore, footprint_of
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.engine.txn.foreign_key_actions import check_all
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.writes.references import check_all
 from exdbsql.schema.model.ddl_statements import DropTable
 
 

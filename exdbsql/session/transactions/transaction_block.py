@@ -15,7 +15,6 @@ from exdbsql.commands.declared_cursors import OpenCursor
 from exdbsql.commands.syntax.control import Modes
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.discarded import report_discarded
-from exdbsql.engine.query.codegen.write_fast_path import LOGS
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction
@@ -170,12 +169,11 @@ class TransactionBlock:
         transaction.start_times = self.start_times
         if not (self.autocommitting or self.is_explicit) and self.transaction is None:
             self.started = perf_counter()
-        if modes.steps:
-            transaction.takes_locks = modes.waits
-            if modes.steps & LOGS and not self.autocommitting:
-                transaction.log = []
+        transaction.takes_locks = modes.waits
+        if modes.replays and not self.autocommitting:
+            transaction.log = []
         if self._savepoints:
-            transaction.has_savepoints = True
+            transaction.open_journal()
         if self.temporary.catalog is not None:
             transaction.use_temporary(self.temporary.catalog)
         if modes.isolation != SERIALIZABLE:  # last, so that an interrupt cannot leak it
@@ -295,9 +293,7 @@ class TransactionBlock:
 
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
-        self.modes.checks_statements, self.modes.only_locks = True, False
-        if self.transaction is not None:
-            self.transaction.resume(None)  # a cancellation may have kept a routine from it
+        self.modes.checks_statements = True
         if self.autocommitting and self.transaction is not None:
             self.rollback()
         self.failed = self.is_open

@@ -9,7 +9,6 @@ from typing import Final
 from exdbsql.commands.configuration.setting_definitions import check_mode
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.commands.syntax.control import Modes
-from exdbsql.engine.query.codegen.write_fast_path import LOCKS, LOGS
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 
 UNSPECIFIED: Final = Modes()
@@ -24,9 +23,8 @@ class TransactionModes:
         read_only: whether writes are rejected.
         chosen: the modes specified for this transaction only.
         waits: whether `row_locks` is ``wait``.
-        steps: the steps of a change's short form in a transaction block.
+        replays: whether a transaction block logs its statements, as optimistic READ COMMITTED requires.
         checks_statements: whether a statement has work before its snapshot. An error also sets it.
-        only_locks: whether that work is only to lock tables and to renew the snapshot. The pipeline sets it.
     """
 
     __slots__ = (
@@ -36,9 +34,8 @@ class TransactionModes:
         "chosen",
         "isolation",
         "isolation_name",
-        "only_locks",
         "read_only",
-        "steps",
+        "replays",
         "waits",
     )
 
@@ -113,6 +110,5 @@ class TransactionModes:
     def choose_steps(self) -> None:
         """Work out the steps of the next statements."""
         self.waits = self._settings.get("row_locks") == "wait"
-        self.steps: int = LOCKS * self.waits | LOGS * (self.isolation == READ_COMMITTED)
-        self.checks_statements = bool(self.steps) or self.read_only or self._in_cluster
-        self.only_locks = False
+        self.replays = self.isolation == READ_COMMITTED and not self.waits
+        self.checks_statements = self.waits or self.replays or self.read_only or self._in_cluster

@@ -7,6 +7,7 @@ import pytest
 from exdbsql.engine.database import Database
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError, InterfaceError, OperationalError, ProgrammingError
+from tests.row_writes import writing
 
 Make = Callable[..., Database]
 Write = Callable[..., None]
@@ -91,8 +92,8 @@ def test_a_dropped_unique_index_claims_nothing_any_more(make_database: Make, wri
 def test_writes_to_a_dropped_table_lose(make_database: Make, write: Write) -> None:
     db = make_database(DDL)
     store, txn = db.tables["t"], db.begin()
-    txn.insert(store, (1, "a"))
-    txn.end_statement()
+    writing(txn).insert(store, (1, "a"))
+    writing(txn).end_statement()
     run(db, "drop table t; " + DDL)
     with pytest.raises(ConflictError, match="dropped"):
         txn.commit()
@@ -115,11 +116,11 @@ def test_the_memory_limit_fails_before_commit_and_loses_nothing(make_database: M
     used = db.memory_used
     assert 20_000 < used < 60_000
     txn = db.begin()
-    txn.insert(store, (1000, "small"))
-    txn.end_statement()
+    writing(txn).insert(store, (1000, "small"))
+    writing(txn).end_statement()
     with pytest.raises(OperationalError) as caught:
-        txn.insert_many(store, [(n, "x" * 1000) for n in range(2000, 2100)])
-        txn.end_statement()
+        writing(txn).insert_many(store, [(n, "x" * 1000) for n in range(2000, 2100)])
+        writing(txn).end_statement()
     assert caught.value.sqlstate == "53200"
     assert txn.get(store, 2000) is None
     txn.commit()

@@ -9,6 +9,7 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProtocolError
 from logged_ddl import apply_prepared, execute_ddl, marked
+from tests.row_writes import writing
 
 SCHEMA = """
 CREATE TABLE t (id int PRIMARY KEY, v int);
@@ -30,8 +31,8 @@ class Cluster:
         execute_ddl(transaction, ddl)
         for table, rows in writes.items():
             for key, row in rows.items():
-                transaction.put(transaction.table(table), key, row)
-        transaction.end_statement()
+                transaction.write(transaction.table(table), {key: row})
+        writing(transaction).end_statement()
         return transaction
 
     def prepare(self, transaction):

@@ -15,6 +15,7 @@ from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.value_size import room_behind, rows_fit
 from exdbsql.schema.values.document_sharing import DocumentSharing
 from exdbsql.schema.values.jsonb import Jsonb
+from tests.row_writes import writing
 
 VALUES = """g, round(g / 7.0, g % 3), (ARRAY['-0', 'NaN', 'Infinity', '1.5'])[g % 4 + 1]::float8,
     CASE WHEN g % 9 = 0 THEN 'infinity' ELSE timestamptz '2024-01-01' + g * interval '1 s' END,
@@ -72,7 +73,7 @@ def test_reopening(tmp_path):
 def test_a_snapshot_has_columns_only_at_level_2(level):
     engine = Engine(exdbsql.load_dictionary("CREATE TABLE t (n integer)"))
     transaction = engine.begin()
-    transaction.insert_many(engine.table("t"), [(number,) for number in range(700)])
+    writing(transaction).insert_many(engine.table("t"), [(number,) for number in range(700)])
     transaction.commit()
     machine = ReplicatedStateMachine(engine, 0, {}, KeptTables(engine), None)
     machine.use_level(level)

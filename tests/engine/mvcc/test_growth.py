@@ -5,6 +5,7 @@ from sys import getsizeof
 import exdbsql
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc import growth, table
+from tests.row_writes import writing
 
 
 def test_rows_and_indexes_grow_in_different_commits(monkeypatch):
@@ -17,7 +18,7 @@ def test_rows_and_indexes_grow_in_different_commits(monkeypatch):
     for number in range(1400):
         before = list(map(getsizeof, dicts))
         transaction = database.begin()
-        transaction.insert(store, (number, number, str(number)))
+        writing(transaction).insert(store, (number, number, str(number)))
         transaction.commit()
         if number > 1024:
             grown_at += [number for one, size in zip(dicts, before, strict=True) if getsizeof(one) > size]

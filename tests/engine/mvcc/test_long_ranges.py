@@ -10,6 +10,7 @@ from exdbsql.engine.mvcc import sorted_set
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 DDL = "CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer NOT NULL); CREATE INDEX t_a ON t (a); CREATE INDEX t_ba ON t (b, a);"
 Rows = dict[int, tuple[Any, ...]]
@@ -30,14 +31,14 @@ def change(rng: Random, txn: Transaction, model: Rows, times: int) -> None:
         key = rng.randrange(400)
         if key not in model:
             model[key] = random_row(rng, key)
-            txn.insert(store, model[key])
+            writing(txn).insert(store, model[key])
         elif rng.random() < 0.4:
-            txn.delete(store, key)
+            writing(txn).delete(store, key)
             del model[key]
         else:
             model[key] = random_row(rng, key)
-            txn.update(store, key, model[key])
-    txn.end_statement()
+            writing(txn).update(store, key, model[key])
+    writing(txn).end_statement()
 
 
 def by_a(row: tuple[Any, ...]) -> tuple[Any, ...]:
@@ -97,12 +98,12 @@ def test_the_first_rows_cost_no_more_with_own_writes(monkeypatch: pytest.MonkeyP
     database = Database(Dictionary().with_all(parse_ddl(DDL)))
     table = database.tables["t"]
     writer = database.begin()
-    writer.insert_many(table, [(i, i, 0) for i in range(5000)])
-    writer.end_statement()
+    writing(writer).insert_many(table, [(i, i, 0) for i in range(5000)])
+    writing(writer).end_statement()
     writer.commit()
     txn = database.begin()
-    txn.update(table, 4000, (4000, -1, 0))
-    txn.end_statement()
+    writing(txn).update(table, 4000, (4000, -1, 0))
+    writing(txn).end_statement()
     looked_up: list[Any] = []
     batch = sorted_set.SortedBlocks.batch
 

@@ -9,6 +9,7 @@ from exdbsql.engine.mvcc.versions import ROWS
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 
 def shared_columns(store, snapshot, positions):
@@ -34,10 +35,10 @@ def write(database: Database, rows: list[tuple[int, int, float]]) -> None:
     store = database.table("t")
     for row in rows:
         if transaction.get(store, row[0]) is None:
-            transaction.insert(store, row)
+            writing(transaction).insert(store, row)
         else:
-            transaction.update(store, row[0], row)
-    transaction.end_statement()
+            writing(transaction).update(store, row[0], row)
+    writing(transaction).end_statement()
     transaction.commit()
 
 
@@ -96,8 +97,8 @@ def test_own_writes_are_in_the_lists(database: Database) -> None:
     store = database.table("t")
     transaction = database.begin()
     transaction.columns(store, 1)
-    transaction.insert(store, (99, 50, 0.0))
-    transaction.delete(store, 1)
+    writing(transaction).insert(store, (99, 50, 0.0))
+    writing(transaction).delete(store, 1)
     values, keys = transaction.columns(store, 1, 0)
     assert (50, 99) in zip(values, keys, strict=True)
     assert 1 not in keys
@@ -144,8 +145,8 @@ def test_one_row_and_none(database: Database) -> None:
     transaction = database.begin()
     store = database.table("t")
     for key in range(1, 20):
-        transaction.delete(store, key)
-    transaction.end_statement()
+        writing(transaction).delete(store, key)
+    writing(transaction).end_statement()
     transaction.commit()
     for _ in range(2):
         rows = run(database, "SELECT * FROM t ORDER BY id")

@@ -14,6 +14,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 
 @pytest.fixture(autouse=True)
@@ -27,8 +28,8 @@ def made(rows: int, memory_limit: int | None = None) -> tuple[Database, TableSto
         database.execute_ddl(statement)
     store = database.table("t")
     transaction = database.begin()
-    transaction.insert_many(store, [(i, i % 3, i / 2) for i in range(rows)])
-    transaction.end_statement()
+    writing(transaction).insert_many(store, [(i, i % 3, i / 2) for i in range(rows)])
+    writing(transaction).end_statement()
     transaction.commit()
     return database, store
 
@@ -37,14 +38,14 @@ def change(rng: random.Random, transaction: Transaction, store: TableStore) -> N
     key = rng.randrange(60)
     row = (key, rng.randrange(1000), rng.random())
     if transaction.get(store, key) is None:
-        transaction.insert(store, row)
+        writing(transaction).insert(store, row)
     elif rng.random() < 0.3:
-        transaction.delete(store, key)
+        writing(transaction).delete(store, key)
     elif rng.random() < 0.1 and transaction.get(store, key + 100) is None:
-        transaction.update(store, key, (key + 100, *row[1:]))
+        writing(transaction).update(store, key, (key + 100, *row[1:]))
     else:
-        transaction.update(store, key, row)
-    transaction.end_statement()
+        writing(transaction).update(store, key, row)
+    writing(transaction).end_statement()
 
 
 def check(transaction: Transaction, store: TableStore) -> None:
@@ -88,8 +89,8 @@ def test_an_unchanged_column_is_copied_once_for_many_commits() -> None:
     first = database.begin().columns(store, 1)[0]
     for value in range(5):
         transaction = database.begin()
-        transaction.update(store, 7, (7, value, 0.0))
-        transaction.end_statement()
+        writing(transaction).update(store, 7, (7, value, 0.0))
+        writing(transaction).end_statement()
         transaction.commit()
     second = database.begin().columns(store, 1)[0]
     assert (first[7], second[7]) == (1, 4)
@@ -104,8 +105,8 @@ def test_after_many_changes_the_lists_go() -> None:
         database.begin().columns(store, 1)
         for value in range(scan_cache.MOST_CHANGES + 1):
             transaction = database.begin()
-            transaction.update(store, 7, (7, value, 0.0))
-            transaction.end_statement()
+            writing(transaction).update(store, 7, (7, value, 0.0))
+            writing(transaction).end_statement()
             transaction.commit()
         assert store._scans is None
         assert not store._scan_changes
@@ -138,8 +139,8 @@ def test_readers_among_committing_threads() -> None:
             for key, amount in ((one, 5), (other, -5)):
                 row = transaction.get(store, key)
                 assert row is not None
-                transaction.update(store, key, (key, row[1] + amount, row[2]))
-            transaction.end_statement()
+                writing(transaction).update(store, key, (key, row[1] + amount, row[2]))
+            writing(transaction).end_statement()
             try:
                 transaction.commit()
             except ConflictError:
@@ -176,8 +177,8 @@ def test_lists_count_as_memory_and_make_room_for_rows() -> None:
     database.memory_limit = used + 60_000
     transaction = database.begin()
     for key in range(1000, 1100):
-        transaction.insert(store, (key, 1, 1.0))
-    transaction.end_statement()
+        writing(transaction).insert(store, (key, 1, 1.0))
+    writing(transaction).end_statement()
     transaction.commit()
     assert store._scans is None
     check(database.begin(), store)
@@ -185,6 +186,6 @@ def test_lists_count_as_memory_and_make_room_for_rows() -> None:
     with pytest.raises(OperationalError):
         transaction = database.begin()
         for key in range(1100, 2000):
-            transaction.insert(store, (key, 1, 1.0))
-        transaction.end_statement()
+            writing(transaction).insert(store, (key, 1, 1.0))
+        writing(transaction).end_statement()
     check(transaction, store)

@@ -18,6 +18,7 @@ from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
+from tests.row_writes import writing
 
 SCHEMA = exdbsql.load_dictionary(
     "CREATE TABLE t (id integer PRIMARY KEY, n integer, kind text, price numeric, at timestamptz, day date, ref uuid,"
@@ -42,7 +43,7 @@ def written(*batches):
     database = Database(SCHEMA)
     for batch in batches:
         transaction = database.begin()
-        transaction.insert_many(database.table("t"), batch)
+        writing(transaction).insert_many(database.table("t"), batch)
         transaction.commit()
     return database
 

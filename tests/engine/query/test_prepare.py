@@ -9,6 +9,7 @@ from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 
 @pytest.fixture
@@ -141,6 +142,6 @@ def test_a_placeholder_with_a_cast_right_behind_it(database: Database) -> None:
     planner = Planner(database)
     bound = planner.prepare("SELECT ?::integer + 1, ?::text, a FROM t WHERE a = ?::integer")
     transaction = database.begin()
-    transaction.insert(database.table("t"), (7, "x"))
+    writing(transaction).insert(database.table("t"), (7, "x"))
     assert bound.statement.run(transaction, bound.bind(("4", 5, "7"))) == [(5, "5", 7)]
     transaction.rollback()

@@ -5,6 +5,7 @@ from exdbsql.engine.query.prepare import Bound, Planner
 from exdbsql.engine.query.replanning import ReplanningFunction
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 SCHEMA = """
 CREATE TABLE a (id integer PRIMARY KEY, b integer NOT NULL);
@@ -24,9 +25,9 @@ class Tables:
 
     def fill(self, first: int, last: int) -> None:
         txn = self.database.begin()
-        txn.insert_many(self.database.table("a"), [(i, i % 7) for i in range(first, last)])
-        txn.insert_many(self.database.table("b"), [(i, f"b{i}") for i in range(first, last)])
-        txn.end_statement()
+        writing(txn).insert_many(self.database.table("a"), [(i, i % 7) for i in range(first, last)])
+        writing(txn).insert_many(self.database.table("b"), [(i, f"b{i}") for i in range(first, last)])
+        writing(txn).end_statement()
         txn.commit()
 
     def run(self, bound: Bound) -> object:
@@ -93,8 +94,8 @@ def test_explain_shows_the_plan_of_now() -> None:
     explain = tables.planner.prepare("EXPLAIN SELECT a.id FROM a JOIN b ON b.id = a.b")
     before = tables.run(explain)
     txn = tables.database.begin()
-    txn.insert_many(tables.database.table("a"), [(i, i % 7) for i in range(100, 5000)])
-    txn.end_statement()
+    writing(txn).insert_many(tables.database.table("a"), [(i, i % 7) for i in range(100, 5000)])
+    writing(txn).end_statement()
     txn.commit()
     looked_up = [
         "Nested Loop",

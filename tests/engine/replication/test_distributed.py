@@ -17,6 +17,7 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from logged_ddl import apply_ddl
+from tests.row_writes import writing
 
 DDL = """
 create distributed table x (id integer primary key, v text);
@@ -37,16 +38,16 @@ def put(db: Database, table: str, *rows: tuple[Any, ...]) -> None:
     store, txn = db.tables[table], db.begin()
     for row in rows:
         if txn.get(store, row[0]) is None:
-            txn.insert(store, row)
+            writing(txn).insert(store, row)
         else:
-            txn.update(store, row[0], row)
-    txn.end_statement()
+            writing(txn).update(store, row[0], row)
+    writing(txn).end_statement()
     txn.commit()
 
 
 def remove(db: Database, table: str, key: Any) -> None:
     txn = db.begin()
-    txn.delete(db.tables[table], key)
+    writing(txn).delete(db.tables[table], key)
     txn.commit()
 
 
@@ -175,8 +176,8 @@ def test_a_transaction_that_runs_meanwhile_meets_the_change_as_a_conflict() -> N
     ship(["x"], a, b)
     put(a, "x", (1, "b"))
     txn = b.begin()
-    txn.update(b.tables["x"], 1, (1, "mine"))
-    txn.end_statement()
+    writing(txn).update(b.tables["x"], 1, (1, "mine"))
+    writing(txn).end_statement()
     ship(["x"], a, b)
     assert txn.seek(b.tables["x"].primary, 1) == [(1, "mine")]  # type: ignore[arg-type]
     with pytest.raises(ConflictError):
@@ -197,8 +198,8 @@ def test_tables_without_a_key_exchange_by_row_ids() -> None:
     for number, db in enumerate((a, b)):
         db.enter_cluster(number, incarnation=1)
         txn = db.begin()
-        txn.insert_many(db.tables["keyless"], [("same",), ("same",)])
-        txn.end_statement()
+        writing(txn).insert_many(db.tables["keyless"], [("same",), ("same",)])
+        writing(txn).end_statement()
         txn.commit()
     ship(["keyless"], a, b)
     assert len(rows(b, "keyless")) == 4
@@ -389,9 +390,9 @@ def test_the_local_part_of_a_commit_is_there_although_its_table_is_altered_befor
 ) -> None:
     (a,) = nodes(1)
     txn = a.begin()
-    txn.insert(a.tables["x"], (1, "one"))
-    txn.insert(a.tables["r"], (1,))
-    txn.end_statement()
+    writing(txn).insert(a.tables["x"], (1, "one"))
+    writing(txn).insert(a.tables["r"], (1,))
+    writing(txn).end_statement()
     prepared = a.prepare_commit(txn)
     alter(a, text)
     assert a.apply_write_set(a.applied_position + 1, 0, prepared.write_set, prepared) is None

@@ -24,6 +24,7 @@ from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 DDL = "create distributed table x (id integer primary key, v integer);"
 KEYS = 2
@@ -63,12 +64,12 @@ class World:
             txn.rollback()
             return
         if value is None:
-            txn.delete(store, key)
+            writing(txn).delete(store, key)
         elif there:
-            txn.update(store, key, (key, value))
+            writing(txn).update(store, key, (key, value))
         else:
-            txn.insert(store, (key, value))
-        txn.end_statement()
+            writing(txn).insert(store, (key, value))
+        writing(txn).end_statement()
         txn.commit()
         history = node.rows.get(key, (None, frozenset()))[1]
         node.rows[key] = (value, history | {next(self.events)})

@@ -13,6 +13,7 @@ from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack
 from logged_ddl import apply_ddl
+from tests.row_writes import writing
 
 DDL = """
 create table t (id integer primary key, code integer unique, note text);
@@ -109,8 +110,8 @@ def test_readers_see_the_state_before_or_after(source: Database, make_database: 
 def test_local_and_distributed_rows_stay(source: Database, make_database: Make) -> None:
     target = make_database("create local table here (id integer primary key); create table gone (x integer)")
     txn = target.begin()
-    txn.insert(target.tables["here"], (42,))
-    txn.end_statement()
+    writing(txn).insert(target.tables["here"], (42,))
+    writing(txn).end_statement()
     txn.commit()
     target.import_replicated(source.export_replicated())
     assert target.begin().rows(target.tables["here"]) == [(42,)]
@@ -121,8 +122,8 @@ def test_local_and_distributed_rows_stay(source: Database, make_database: Make) 
 def test_a_transaction_from_before_cannot_commit(source: Database, make_database: Make) -> None:
     target = make_database(DDL)
     txn = target.begin()
-    txn.insert(target.tables["t"], (1000, 1000, "before"))
-    txn.end_statement()
+    writing(txn).insert(target.tables["t"], (1000, 1000, "before"))
+    writing(txn).end_statement()
     target.import_replicated(source.export_replicated())
     with pytest.raises(ConflictError, match="synchronised"):
         target.prepare_commit(txn)
@@ -222,8 +223,10 @@ def away_and_back(
     txn = target.begin()
     for name, texts in OWN.items():
         store = target.tables[name]
-        txn.insert(store, tuple(t.parse(text) for t, text in zip(store.definition.column_types, texts, strict=True)))
-    txn.end_statement()
+        writing(txn).insert(
+            store, tuple(t.parse(text) for t, text in zip(store.definition.column_types, texts, strict=True))
+        )
+    writing(txn).end_statement()
     txn.commit()
     for at, text in enumerate(filter(None, alterations.split(";"))):
         assert apply_ddl(source, position + at, text) is None
@@ -305,8 +308,8 @@ def test_rows_whose_columns_may_have_been_renamed_are_given_up(make_database: Ma
     store = target.tables["spread"]
     assert not store.rows_at()
     txn = target.begin()
-    txn.insert(store, (2, "two", "TWO"))
-    txn.end_statement()
+    writing(txn).insert(store, (2, "two", "TWO"))
+    writing(txn).end_statement()
     txn.commit()
     assert store.distributed is not None
     ((made, counter),) = store.distributed.by_key.values()

@@ -30,6 +30,7 @@ from exdbsql.schema.errors import (
     ProtocolError,
 )
 from logged_ddl import apply_ddl
+from tests.row_writes import writing
 
 DDL = """
 create table t (id integer primary key, code integer unique, note text);
@@ -54,7 +55,7 @@ class Cluster:
         db = self.nodes[node]
         txn = db.begin() if isolation is None else db.begin(isolation=isolation)
         work(txn, db)
-        txn.end_statement()
+        writing(txn).end_statement()
         prepared = db.prepare_commit(txn)
         return node, prepared, prepared.to_bytes()
 
@@ -81,9 +82,9 @@ def putting(*rows: tuple[Any, ...], table: str = "t") -> Callable[[Any, Database
         for row in rows:
             key = store.key_of(row) if store.key_of else None
             if txn.get(store, key) is None:
-                txn.insert(store, row)
+                writing(txn).insert(store, row)
             else:
-                txn.update(store, key, row)
+                writing(txn).update(store, key, row)
 
     return work
 
@@ -126,8 +127,8 @@ def test_a_conflict_that_is_known_costs_no_entry(cluster: Cluster) -> None:
     cluster.commit(0, (1, 10, "a"))
     db = cluster.nodes[0]
     txn = db.begin()
-    txn.update(db.tables["t"], 1, (1, 10, "late"))
-    txn.end_statement()
+    writing(txn).update(db.tables["t"], 1, (1, 10, "late"))
+    writing(txn).end_statement()
     cluster.commit(1, (1, 10, "b"))
     with pytest.raises(ConflictError) as caught:
         db.prepare_commit(txn)
@@ -318,8 +319,8 @@ def test_a_position_is_applied_once(cluster: Cluster) -> None:
 def test_a_local_commit_to_a_replicated_table_in_a_cluster_is_refused(cluster: Cluster) -> None:
     db = cluster.nodes[0]
     txn = db.begin()
-    txn.insert(db.tables["t"], (1, 10, "a"))
-    txn.end_statement()
+    writing(txn).insert(db.tables["t"], (1, 10, "a"))
+    writing(txn).end_statement()
     with pytest.raises(InternalError):
         txn.commit()
 
@@ -334,9 +335,9 @@ def test_garbage_is_no_write_set(data: bytes) -> None:
 
 
 def both(txn: Any, db: Database) -> None:
-    txn.insert(db.tables["t"], (1, 10, "a"))
-    txn.insert(db.tables["here"], (1, 100))
-    txn.insert(db.tables["spread"], (1, 100))
+    writing(txn).insert(db.tables["t"], (1, 10, "a"))
+    writing(txn).insert(db.tables["here"], (1, 100))
+    writing(txn).insert(db.tables["spread"], (1, 100))
 
 
 def rows_of(db: Database, *tables: str) -> list[Any]:
@@ -366,13 +367,13 @@ def test_nobody_takes_what_a_pending_commit_has_set_aside(cluster: Cluster, tabl
     proposal = cluster.propose(0, both)
     for _ in range(2):
         txn = db.begin()
-        txn.insert(db.tables[table], row)
-        txn.end_statement()
+        writing(txn).insert(db.tables[table], row)
+        writing(txn).end_statement()
         with pytest.raises(ConflictError, match="not known yet"):
             txn.commit()
     other = db.begin()
-    other.insert(db.tables[table], (3, 300))
-    other.end_statement()
+    writing(other).insert(db.tables[table], (3, 300))
+    writing(other).end_statement()
     other.commit()
     assert cluster.order(proposal) is None
     assert sorted(rows_of(db, table)[0]) == [(1, 100), (3, 300)]
@@ -384,8 +385,8 @@ def test_after_an_abort_the_keys_are_free(cluster: Cluster) -> None:
     db.abort_prepared(prepared)
     db.abort_prepared(prepared)
     txn = db.begin()
-    txn.insert(db.tables["here"], (1, 100))
-    txn.end_statement()
+    writing(txn).insert(db.tables["here"], (1, 100))
+    writing(txn).end_statement()
     txn.commit()
     assert rows_of(db, "here") == [[(1, 100)]]
 
@@ -418,8 +419,8 @@ def test_the_memory_limit_is_checked_before_the_proposal_and_never_by_the_verdic
     assert large.apply_write_set(1, 1, writes, None) is None
     txn = small.begin()
     with pytest.raises(OperationalError) as caught:
-        txn.insert(small.tables["t"], (1000, 1000, "y"))
-        txn.end_statement()
+        writing(txn).insert(small.tables["t"], (1000, 1000, "y"))
+        writing(txn).end_statement()
     assert caught.value.sqlstate == "53200"
 
 
@@ -445,7 +446,7 @@ def test_nodes_fed_one_log_end_equal(make_database: Make, seed: int) -> None:
             txn = db.begin()
             try:
                 putting((rng.randrange(5), rng.randrange(5)), table="here")(txn, db)
-                txn.end_statement()
+                writing(txn).end_statement()
                 txn.commit()
             except (IntegrityError, ConflictError):
                 txn.rollback()
@@ -517,7 +518,7 @@ def test_short_form_and_bulk_give_the_verdicts_of_the_general_way(make_database:
             store = db.tables[table]
             assert store.key_of is not None
             if rng.random() < 0.2 and txn.get(store, store.key_of(row)) is not None:
-                txn.delete(store, store.key_of(row))
+                writing(txn).delete(store, store.key_of(row))
             else:
                 putting(row, table=table)(txn, db)
         if rng.random() < 0.2:

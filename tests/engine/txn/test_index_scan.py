@@ -9,6 +9,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.mvcc import entries, grouped_entries, index, index_reads, overlay, short_scan, sorted_set, table
 from exdbsql.engine.txn import index_scan
+from tests.row_writes import writing
 
 DDL = "CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer); CREATE INDEX t_ab ON t (a, b)"
 FILES = {
@@ -49,12 +50,12 @@ def changed(database, rng, number):
     for key in rng.sample(range(40), number):
         row = (key, rng.randrange(3), rng.randrange(20) or None)
         if txn.get(store, key) is None:
-            txn.insert(store, row)
+            writing(txn).insert(store, row)
         elif rng.random() < 0.6:
-            txn.delete(store, key)
+            writing(txn).delete(store, key)
         else:
-            txn.update(store, key, row)
-    txn.end_statement()
+            writing(txn).update(store, key, row)
+    writing(txn).end_statement()
     return txn
 
 
@@ -103,9 +104,9 @@ def test_a_transaction_that_fills_and_consumes_a_queue_is_linear(make_database, 
         def work():
             for i in range(size):
                 assert list(txn.range(store.indexes["t_ab"], (0,), (0,), limit=1)) == [(i, 0, i)]
-                txn.delete(store, i)
-                txn.insert(store, (-1 - i, 0, size + i))
-                txn.end_statement()
+                writing(txn).delete(store, i)
+                writing(txn).insert(store, (-1 - i, 0, size + i))
+                writing(txn).end_statement()
                 if beside_commits:
                     write(database, "t", delete=(size + i,))
 
@@ -122,8 +123,8 @@ def test_a_frequent_value_is_read_in_two_steps(make_database, write, has_writes,
     write(database, "t", *[(i, 1, 1) for i in range(400)])
     store, txn = database.tables["t"], database.begin()
     if has_writes:
-        txn.delete(store, 0)
-        txn.insert(store, (400, 1, 1))
+        writing(txn).delete(store, 0)
+        writing(txn).insert(store, (400, 1, 1))
     expected = [(i + has_writes, 1, 1) for i in range(400)]
     assert txn.range(store.indexes["t_ab"], limit=3) == expected[:3]
     rows = txn.seek(store.indexes["t_ab"], (1, 1))
@@ -215,5 +216,5 @@ def test_a_transaction_passes_its_hidden_duplicates_once(make_database, write, b
         write(database, "t", (5000, 1, 1))
     for i in range(700):
         assert next(iter(txn.seek(store.indexes["t_ab"], (1, 1)))) == (i, 1, 1)
-        txn.delete(store, i)
+        writing(txn).delete(store, i)
     assert next(lookups) < 700 * 700 / 4

@@ -12,6 +12,7 @@ from exdbsql.engine.mvcc import entries, grouped_entries, sorted_set
 from exdbsql.engine.mvcc import index as index_module
 from exdbsql.engine.mvcc import table as table_module
 from exdbsql.engine.mvcc import version_vectors as dots_module
+from tests.row_writes import writing
 
 pytestmark = pytest.mark.threads
 
@@ -57,17 +58,17 @@ def rows(db: Database, txn: Any) -> dict[str, Any]:
 
 def change_some(txn: Any, t: Any, r: Any) -> list[int]:
     """Some rows of every kind of change; gives the keys of `t`."""
-    txn.update(t, 1, (1, "b", 11))
-    txn.delete(t, 2)
-    txn.insert(t, (4, "c", 20))
-    txn.insert_many(r, [(n, "new") for n in range(20)])
+    writing(txn).update(t, 1, (1, "b", 11))
+    writing(txn).delete(t, 2)
+    writing(txn).insert(t, (4, "c", 20))
+    writing(txn).insert_many(r, [(n, "new") for n in range(20)])
     return [1, 2, 4]
 
 
 def change_many(txn: Any, t: Any, r: Any) -> list[int]:
     """So many rows of `t` that they are published as one; some of them are new."""
-    txn.update(t, 2, (2, "c", 20))
-    txn.insert_many(t, [(n, "b", 100 + n) for n in range(4, 14)])
+    writing(txn).update(t, 2, (2, "c", 20))
+    writing(txn).insert_many(t, [(n, "b", 100 + n) for n in range(4, 14)])
     return [2, *range(4, 14)]
 
 
@@ -89,7 +90,7 @@ def test_an_interrupted_commit_is_finished(
         unchanged = rows(db, start)
         txn = db.begin()
         keys = work(txn, t, r)
-        txn.end_statement()
+        writing(txn).end_statement()
         expected = rows(db, txn)
         sys.settrace(InterruptAt(number))
         try:

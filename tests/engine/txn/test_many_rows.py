@@ -13,6 +13,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.rebuilds import build_index
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.errors import IntegrityError
+from tests.row_writes import writing
 
 DDL = """
 create table t (id integer primary key, tag text, code integer unique, n integer);
@@ -33,10 +34,10 @@ def put(db: Database, rows: dict[int, Any]) -> None:
     txn, t = db.begin(), db.tables["t"]
     for key, row in rows.items():
         if txn.get(t, key) is None:
-            txn.insert(t, row)
+            writing(txn).insert(t, row)
         else:
-            txn.update(t, key, row)
-    txn.end_statement()
+            writing(txn).update(t, key, row)
+    writing(txn).end_statement()
     txn.commit()
 
 
@@ -165,11 +166,11 @@ def test_unique_values_of_many_rows_are_looked_at_together(make_database: Make, 
         txn = db.begin()
         for key, row in writes.items():
             if key in rows:
-                txn.delete(t, key)
+                writing(txn).delete(t, key)
             if row is not None:
-                txn.insert(t, row)
+                writing(txn).insert(t, row)
         try:
-            txn.end_statement()
+            writing(txn).end_statement()
         except IntegrityError:
             assert not allowed
         else:
@@ -184,8 +185,8 @@ def test_rows_are_out_of_the_collectors_sight(make_database: Make, count: int) -
     for db in (here, there):
         db.enter_cluster(1, 1)
     txn, t = here.begin(), here.tables["t"]
-    txn.update_many(t, {key: (key, "new", key, key + 1) for key in range(count)})
-    txn.end_statement()
+    writing(txn).update_many(t, {key: (key, "new", key, key + 1) for key in range(count)})
+    writing(txn).end_statement()
     prepared = here.prepare_commit(txn)
     assert there.apply_write_set(1, 1, WriteSet.from_bytes(prepared.to_bytes()), None) is None
     assert here.apply_write_set(1, 1, prepared.write_set, prepared) is None

@@ -16,6 +16,7 @@ from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 DDL = """
 create table t (id integer primary key, tag text, code integer unique, a integer);
@@ -93,26 +94,26 @@ class Overlays(RuleBasedStateMachine):
         target = data.draw(KEYS) if action == "move" and there else key
         if action == "delete":
             if there:
-                transaction.delete(self.t, key)
+                writing(transaction).delete(self.t, key)
                 del model[key]
         else:
             row = (target, tag, code, a)
             if there:
-                transaction.update(self.t, key, row)
+                writing(transaction).update(self.t, key, row)
                 del model[key]
             else:
-                transaction.insert(self.t, row)
+                writing(transaction).insert(self.t, row)
             taken = target in model
             if taken:
                 with pytest.raises(IntegrityError):
-                    transaction.end_statement()
+                    writing(transaction).end_statement()
                 return
             model[target] = row
         if self.violates(model):
             with pytest.raises(IntegrityError):
-                transaction.end_statement()
+                writing(transaction).end_statement()
             return
-        transaction.end_statement()
+        writing(transaction).end_statement()
         self.models[at] = model
         self.written[at] |= {key, target} if there or action != "delete" else set()
 

@@ -13,6 +13,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.base.isolation_levels import SERIALIZABLE
 from exdbsql.schema.errors import ConflictError, IntegrityError, NotSupportedError
+from tests.row_writes import writing
 
 DDL = """
 create table t (id integer primary key, tag text, n integer unique);
@@ -108,8 +109,8 @@ def test_a_commit_fails_exactly_where_what_was_read_has_changed(
 ) -> None:
     txn = db.begin(isolation=SERIALIZABLE)
     read(db, txn)
-    txn.insert(db.tables["log"], ("x",))
-    txn.end_statement()
+    writing(txn).insert(db.tables["log"], ("x",))
+    writing(txn).end_statement()
     write(db, "t", *CHANGES[change])
     if change in dependent:
         with pytest.raises(ConflictError, match="has read"):
@@ -138,15 +139,15 @@ def test_the_log_reaches_the_same_verdict_on_every_node(
     def change_by(node: Database, *rows: tuple[Any, ...]) -> Transaction:
         store, txn = node.tables["t"], node.begin()
         for row in rows:
-            (txn.update(store, row[0], row) if txn.get(store, row[0]) else txn.insert(store, row))
-        txn.end_statement()
+            (writing(txn).update(store, row[0], row) if txn.get(store, row[0]) else writing(txn).insert(store, row))
+        writing(txn).end_statement()
         return txn
 
     assert commit(change_by(here, (1, "a", 10), (2, "a", 20), (3, "b", 30)), 1) == [None, None]
     txn = there.begin(isolation=SERIALIZABLE)
     read(there, txn)
-    txn.insert(there.tables["log"], ("x",))
-    txn.end_statement()
+    writing(txn).insert(there.tables["log"], ("x",))
+    writing(txn).end_statement()
     prepared = there.prepare_commit(txn)  # before the change has come
     assert commit(change_by(here, *CHANGES[change]), 2) == [None, None]
     entry = WriteSet.from_bytes(prepared.to_bytes())
@@ -170,8 +171,8 @@ def test_a_value_that_was_looked_for_in_vain_and_is_there_now_is_a_conflict(
     def inserting(key: int, **modes: Any) -> Transaction:
         txn = here.begin(**modes)
         assert txn.seek(here.tables["t"].indexes["t_n_key"], 7) == []
-        txn.insert(here.tables["t"], (key, "a", 7))
-        txn.end_statement()
+        writing(txn).insert(here.tables["t"], (key, "a", 7))
+        writing(txn).end_statement()
         return txn
 
     first, second = inserting(1), inserting(2, isolation=SERIALIZABLE)
@@ -191,12 +192,12 @@ def test_a_node_that_joined_meanwhile_reaches_the_same_verdict(make_database: Ma
     here.enter_cluster(0, 1)
     old = here.begin(isolation=SERIALIZABLE)
     read_tag(here, old)
-    old.insert(here.tables["log"], ("x",))
-    old.end_statement()
+    writing(old).insert(here.tables["log"], ("x",))
+    writing(old).end_statement()
     entry = here.prepare_commit(old).write_set
     txn = here.begin()
-    txn.insert(here.tables["t"], (1, "a", 1))
-    txn.end_statement()
+    writing(txn).insert(here.tables["t"], (1, "a", 1))
+    writing(txn).end_statement()
     first = here.prepare_commit(txn)
     assert here.apply_write_set(1, 0, first.write_set, first) is None
     joined = make_database(DDL)
@@ -228,8 +229,8 @@ def test_write_skew_between_two(db: Database) -> None:
     t = db.tables["t"]
     for txn, mine in ((one, 1), (two, 2)):
         assert len(read_tag(db, txn)) == 2
-        txn.update(t, mine, (mine, "z", mine))
-        txn.end_statement()
+        writing(txn).update(t, mine, (mine, "z", mine))
+        writing(txn).end_statement()
     one.commit()
     with pytest.raises(ConflictError):
         two.commit()
@@ -239,10 +240,10 @@ def test_a_unique_value_found_taken_was_read(db: Database, write: Write) -> None
     txn = db.begin(isolation=SERIALIZABLE)
     t = db.tables["t"]
     with pytest.raises(IntegrityError):
-        txn.insert(t, (9, "q", 30))
-        txn.end_statement()
-    txn.insert(db.tables["log"], ("30 is taken",))
-    txn.end_statement()
+        writing(txn).insert(t, (9, "q", 30))
+        writing(txn).end_statement()
+    writing(txn).insert(db.tables["log"], ("30 is taken",))
+    writing(txn).end_statement()
     write(db, "t", delete=(3,))
     with pytest.raises(ConflictError):
         txn.commit()
@@ -253,8 +254,8 @@ def test_a_dropped_table_was_read(db: Database) -> None:
 
     txn = db.begin(isolation=SERIALIZABLE)
     read_key(db, txn)
-    txn.insert(db.tables["log"], ("x",))
-    txn.end_statement()
+    writing(txn).insert(db.tables["log"], ("x",))
+    writing(txn).end_statement()
     db.execute_ddl(parse_ddl("drop table t")[0])
     with pytest.raises(ConflictError, match="dropped"):
         txn.commit()
@@ -288,9 +289,9 @@ def pending(node: Database, read: str, change: str, position: int) -> Any:
     """A prepared commit that has read one LOCAL row and changed a row of another LOCAL and of a replicated table."""
     txn = node.begin(isolation=SERIALIZABLE)
     txn.get(node.tables[read], 1)
-    txn.insert(node.tables[change], (1, "x"))
-    txn.insert(node.tables["log"], (str(position),))
-    txn.end_statement()
+    writing(txn).insert(node.tables[change], (1, "x"))
+    writing(txn).insert(node.tables["log"], (str(position),))
+    writing(txn).end_statement()
     return node.prepare_commit(txn)
 
 
@@ -301,8 +302,8 @@ def test_local_rows_that_a_pending_commit_has_read_stay(make_database: Make) -> 
     with pytest.raises(ConflictError, match="not known yet"):
         pending(node, "d", "note", 2)  # would change what the pending one has read
     other = node.begin(isolation=SERIALIZABLE)
-    other.insert(node.tables["note"], (1, "y"))
-    other.end_statement()
+    writing(other).insert(node.tables["note"], (1, "y"))
+    writing(other).end_statement()
     with pytest.raises(ConflictError, match="not known yet"):
         other.commit()
     node.abort_prepared(prepared)
@@ -316,8 +317,8 @@ def test_a_pending_commit_has_not_read_what_another_pending_one_changes(make_dat
     first = pending(node, "note", "d", 1)
     txn = node.begin(isolation=SERIALIZABLE)
     txn.rows(node.tables["d"])
-    txn.insert(node.tables["log"], ("2",))
-    txn.end_statement()
+    writing(txn).insert(node.tables["log"], ("2",))
+    writing(txn).end_statement()
     with pytest.raises(ConflictError, match="not known yet"):
         node.prepare_commit(txn)
     node.abort_prepared(first)

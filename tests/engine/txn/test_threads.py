@@ -17,6 +17,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError
+from tests.row_writes import writing
 
 pytestmark = pytest.mark.threads
 
@@ -44,8 +45,8 @@ def tiny_switch_interval() -> Iterator[None]:
 def bank(make_database: Callable[..., Database]) -> Database:
     db = make_database(DDL, debug=False)
     txn = db.begin()
-    txn.insert_many(db.tables["account"], [(n, n % BRANCHES, BALANCE, 1000 + n) for n in range(ACCOUNTS)])
-    txn.end_statement()
+    writing(txn).insert_many(db.tables["account"], [(n, n % BRANCHES, BALANCE, 1000 + n) for n in range(ACCOUNTS)])
+    writing(txn).end_statement()
     txn.commit()
     return db
 
@@ -83,13 +84,13 @@ def transfer(db: Database, rng: random.Random) -> Transaction:
     assert sum(row[2] for row in rows.values()) == TOTAL
     (a, one), (b, two) = rng.sample(sorted(rows.items()), 2)
     amount = rng.randrange(5)
-    txn.update(account, a, (a, rng.randrange(BRANCHES), one[2] - amount, one[3]))
+    writing(txn).update(account, a, (a, rng.randrange(BRANCHES), one[2] - amount, one[3]))
     if rng.random() < 0.3:
-        txn.update(account, b, (rng.randrange(10_000), two[1], two[2] + amount, two[3]))
+        writing(txn).update(account, b, (rng.randrange(10_000), two[1], two[2] + amount, two[3]))
     else:
-        txn.update(account, b, (b, two[1], two[2] + amount, two[3]))
+        writing(txn).update(account, b, (b, two[1], two[2] + amount, two[3]))
     try:
-        txn.end_statement()
+        writing(txn).end_statement()
     except IntegrityError:
         txn.rollback()
         raise
@@ -153,8 +154,8 @@ def test_one_unique_value_has_one_owner(bank: Database) -> None:
         for card in range(5000, 5060):
             txn = bank.begin()
             try:
-                txn.insert(account, (card * 10 + seed, 0, 0, card))
-                txn.end_statement()
+                writing(txn).insert(account, (card * 10 + seed, 0, 0, card))
+                writing(txn).end_statement()
                 txn.commit()
                 wins.append(card)
             except (ConflictError, IntegrityError):

@@ -10,6 +10,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, IntegrityError, InterfaceError, NotSupportedError, OperationalError
 from exdbsql.schema.model.table import TableKind
+from tests.row_writes import writing
 
 DDL = """
 create table t (id integer primary key, name text, code integer unique);
@@ -28,8 +29,8 @@ def db(make_database: Callable[..., Database], write: Callable[..., None]) -> Da
 def put(db: Database, key: int, row: tuple[Any, ...]) -> Transaction:
     """An open transaction that has updated one row of t."""
     transaction = db.begin()
-    transaction.update(db.tables["t"], key, row)
-    transaction.end_statement()
+    writing(transaction).update(db.tables["t"], key, row)
+    writing(transaction).end_statement()
     return transaction
 
 
@@ -62,10 +63,10 @@ def test_ranges(db: Database) -> None:
 
 def test_own_writes_are_seen_by_all_reads_and_by_nobody_else(db: Database) -> None:
     t, txn, other = db.tables["t"], db.begin(), db.begin()
-    txn.insert(t, (4, "b", 40))
-    txn.update(t, 2, (2, "z", 20))
-    txn.delete(t, 1)
-    txn.end_statement()
+    writing(txn).insert(t, (4, "b", 40))
+    writing(txn).update(t, 2, (2, "z", 20))
+    writing(txn).delete(t, 1)
+    writing(txn).end_statement()
     assert sorted(txn.rows(t)) == [(2, "z", 20), (3, "b", None), (4, "b", 40)]
     assert txn.seek(t.indexes["t_name"], "b") == [(3, "b", None), (4, "b", 40)]
     assert [row[0] for row in txn.range(t)] == [2, 3, 4]
@@ -115,22 +116,22 @@ def test_different_rows_do_not_conflict(db: Database) -> None:
 def test_a_duplicate_primary_key_is_refused(db: Database) -> None:
     t, txn = db.tables["t"], db.begin()
     with pytest.raises(IntegrityError) as caught:
-        txn.insert(t, (1, "q", 11))
+        writing(txn).insert(t, (1, "q", 11))
     assert caught.value.sqlstate == "23505"
     assert caught.value.constraint == "t_pkey"
     assert caught.value.detail == "Key (id)=(1) already exists."
     with pytest.raises(IntegrityError):
-        txn.insert_many(t, [(8, "q", 11), (8, "q", 12)])
+        writing(txn).insert_many(t, [(8, "q", 11), (8, "q", 12)])
 
 
 def test_a_failed_statement_is_undone_alone(db: Database) -> None:
     t, txn = db.tables["t"], db.begin()
-    txn.insert(t, (7, "kept", 70))
-    txn.end_statement()
-    txn.insert(t, (8, "lost", 80))
-    txn.insert(t, (9, "lost", 20))
+    writing(txn).insert(t, (7, "kept", 70))
+    writing(txn).end_statement()
+    writing(txn).insert(t, (8, "lost", 80))
+    writing(txn).insert(t, (9, "lost", 20))
     with pytest.raises(IntegrityError) as caught:
-        txn.end_statement()
+        writing(txn).end_statement()
     assert caught.value.constraint == "t_code_key"
     assert txn.get(t, 8) is None
     txn.commit()
@@ -142,38 +143,38 @@ def test_an_update_may_pass_through_duplicates(db: Database, step: int) -> None:
     t, txn = db.tables["t"], db.begin()
     for key, row in txn.items(t):
         code = row[2]
-        txn.update(t, key, (key + step, row[1], code if code is None else code + 10 * step))
-    txn.end_statement()
+        writing(txn).update(t, key, (key + step, row[1], code if code is None else code + 10 * step))
+    writing(txn).end_statement()
     txn.commit()
     assert min(db.begin().rows(t)) == (1 + step, "a", 10 + 10 * step)
 
 
 def test_an_update_of_the_key_onto_another_row_is_refused(db: Database) -> None:
     t, txn = db.tables["t"], db.begin()
-    txn.update(t, 1, (2, "a", 10))
+    writing(txn).update(t, 1, (2, "a", 10))
     with pytest.raises(IntegrityError):
-        txn.end_statement()
+        writing(txn).end_statement()
     assert txn.get(t, 1) == (1, "a", 10)
 
 
 def test_unique_values_may_swap_and_move(db: Database) -> None:
     t, txn = db.tables["t"], db.begin()
-    txn.update(t, 1, (1, "a", 20))
-    txn.update(t, 2, (2, "b", 10))
-    txn.end_statement()
-    txn.delete(t, 1)
-    txn.insert(t, (4, "c", 20))
-    txn.end_statement()
+    writing(txn).update(t, 1, (1, "a", 20))
+    writing(txn).update(t, 2, (2, "b", 10))
+    writing(txn).end_statement()
+    writing(txn).delete(t, 1)
+    writing(txn).insert(t, (4, "c", 20))
+    writing(txn).end_statement()
     txn.commit()
     assert db.begin().seek(t.indexes["t_code_key"], 20) == [(4, "c", 20)]
 
 
 def test_two_transactions_cannot_claim_one_unique_value(db: Database) -> None:
     t, first, second = db.tables["t"], db.begin(), db.begin()
-    first.insert(t, (11, "x", 99))
-    second.insert(t, (12, "y", 99))
-    first.end_statement()
-    second.end_statement()
+    writing(first).insert(t, (11, "x", 99))
+    writing(second).insert(t, (12, "y", 99))
+    writing(first).end_statement()
+    writing(second).end_statement()
     first.commit()
     with pytest.raises(IntegrityError):
         second.commit()
@@ -181,13 +182,13 @@ def test_two_transactions_cannot_claim_one_unique_value(db: Database) -> None:
 
 def test_savepoints(db: Database) -> None:
     t, txn = db.tables["t"], db.begin()
-    txn.insert(t, (4, "one", None))
-    txn.end_statement()
+    writing(txn).insert(t, (4, "one", None))
+    writing(txn).end_statement()
     mark = txn.savepoint()
-    txn.insert_many(t, [(5, "two", None), (6, "two", None)])
-    txn.update(t, 4, (4, "changed", None))
-    txn.delete(t, 1)
-    txn.end_statement()
+    writing(txn).insert_many(t, [(5, "two", None), (6, "two", None)])
+    writing(txn).update(t, 4, (4, "changed", None))
+    writing(txn).delete(t, 1)
+    writing(txn).end_statement()
     assert txn.seek(t.indexes["t_name"], "two") == [(5, "two", None), (6, "two", None)]
     txn.rollback_to(mark)
     txn.rollback_to(mark)
@@ -205,8 +206,8 @@ def test_read_only(db: Database) -> None:
 
 def test_read_committed_sees_what_was_committed_before_the_statement(db: Database, write: Callable[..., None]) -> None:
     t, txn = db.tables["t"], db.begin(isolation="read committed")
-    txn.update(t, 2, (2, "mine", 20))
-    txn.end_statement()
+    writing(txn).update(t, 2, (2, "mine", 20))
+    writing(txn).end_statement()
     write(db, "t", (1, "new", 10))
     assert txn.get(t, 1) == (1, "a", 10)
     txn.refresh()
@@ -224,24 +225,24 @@ def test_an_unknown_isolation_level_is_named(db: Database) -> None:
 
 def test_tables_without_a_key_have_hidden_row_ids(db: Database) -> None:
     log, txn = db.tables["log"], db.begin()
-    txn.insert(log, ("same",))
-    txn.insert_many(log, [("same",), ("same",)])
-    txn.end_statement()
+    writing(txn).insert(log, ("same",))
+    writing(txn).insert_many(log, [("same",), ("same",)])
+    writing(txn).end_statement()
     txn.commit()
     txn = db.begin()
     keys = [key for key, _ in txn.items(log)]
     assert len(set(keys)) == 3
-    txn.delete(log, keys[0])
+    writing(txn).delete(log, keys[0])
     txn.commit()
     assert db.begin().rows(log) == [("same",), ("same",)]
 
 
 def test_what_came_and_went_leaves_no_trace(db: Database) -> None:
     t, txn = db.tables["t"], db.begin()
-    txn.insert(t, (9, "x", None))
-    txn.end_statement()
-    txn.delete(t, 9)
-    txn.end_statement()
+    writing(txn).insert(t, (9, "x", None))
+    writing(txn).end_statement()
+    writing(txn).delete(t, 9)
+    writing(txn).end_statement()
     txn.commit()
     assert db.begin().get(t, 9) is None
 
@@ -267,8 +268,8 @@ def test_orders_of_two_columns(
     assert set(txn.range(index, (1, 2), (1,))) == {(1, 2)}
     assert set(txn.range(index, (1,), (1, 2), True, False)) == {(1, 1)}
     assert set(txn.range(index, (1,), None, False)) == {(2, 3)}
-    txn.insert(db.tables["p"], (1, 5))
-    txn.end_statement()
+    writing(txn).insert(db.tables["p"], (1, 5))
+    writing(txn).end_statement()
     assert set(txn.range(index, (1, 2), (1,))) == {(1, 2), (1, 5)}
 
 
@@ -282,6 +283,6 @@ def test_nan_is_equal_to_itself_and_sorts_last(
     write(db, "f", (made("nan"),), (made(2),), (made(-1),))
     txn = db.begin()
     assert [str(row[0]).lower() for row in txn.range(store.indexes["f_x_key"])][-1] == "nan"
-    txn.insert(store, (made("nan"),))
+    writing(txn).insert(store, (made("nan"),))
     with pytest.raises(IntegrityError):
-        txn.end_statement()
+        writing(txn).end_statement()

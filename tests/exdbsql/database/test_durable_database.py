@@ -19,6 +19,7 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.log import wal
 from exdbsql.schema.errors import ConflictError, OperationalError, ProgrammingError
+from tests.row_writes import writing
 
 from ..durable import crashed, opened, state_after_crash, state_of
 
@@ -411,7 +412,7 @@ def test_a_commit_that_comes_when_the_database_is_closed_is_refused(database: Da
     """`close` ends all sessions first, but one may have begun to commit when it looks."""
     engine = database.engine
     transaction = engine.begin()
-    transaction.insert(engine.table("loose"), (1,))
+    writing(transaction).insert(engine.table("loose"), (1,))
     database.close()
     with pytest.raises(OperationalError, match="has been closed"):
         database.commit(transaction)

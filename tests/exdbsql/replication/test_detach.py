@@ -17,6 +17,7 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types import codec
 from exdbsql.server.service import SqlService
+from tests.row_writes import writing
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
@@ -108,8 +109,8 @@ def test_who_changes_a_table_while_its_rows_are_put_by_uses_no_dot_twice() -> No
 
     def put(*added: tuple[str, int]) -> None:
         transaction = engine.begin()
-        transaction.insert_many(engine.tables["x"], list(added))
-        transaction.end_statement()
+        writing(transaction).insert_many(engine.tables["x"], list(added))
+        writing(transaction).end_statement()
         transaction.commit()
 
     put(("before", 1), ("twice", 1))

@@ -25,6 +25,7 @@ from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types import codec
+from tests.row_writes import writing
 from waiting import eventually
 
 from ..real_nodes import Nodes, nodes
@@ -254,22 +255,24 @@ def test_other_nodes_get_what_the_transaction_left(seed: int) -> None:
         there = [key for key in keys if transaction.get(store, key) is not None]
         match chance.choice(["insert", "insert", "insert", "update", "delete", "savepoint", "rollback"]):
             case "insert":
-                transaction.insert_many(
+                writing(transaction).insert_many(
                     store, [(*key, chance.choice([1, True, number])) for key in keys if key not in there]
                 )
             case "update" if there and chance.random() < 0.5:
-                transaction.update_many(store, {key: (*key, chance.choice([1, True, number])) for key in there})
+                writing(transaction).update_many(
+                    store, {key: (*key, chance.choice([1, True, number])) for key in there}
+                )
             case "update":
                 for key in there:
-                    transaction.update(store, key, (*key, chance.choice([1, True, number])))
+                    writing(transaction).update(store, key, (*key, chance.choice([1, True, number])))
             case "delete":
                 for key in there[:20]:
-                    transaction.delete(store, key)
+                    writing(transaction).delete(store, key)
             case "savepoint":
                 marks.append(transaction.savepoint())
             case "rollback" if marks:
                 transaction.rollback_to(marks.pop())
-        transaction.end_statement()
+        writing(transaction).end_statement()
         early.after_statement(transaction)
     if not log.rows_in_parts:
         return
@@ -281,8 +284,8 @@ def test_other_nodes_get_what_the_transaction_left(seed: int) -> None:
 def test_every_row_travels_once_and_parts_become_as_large_as_they_may() -> None:
     engine, transaction, log, early = transaction_that_travels()
     for start in range(0, 60_000, 15_000):
-        transaction.insert_many(engine.tables["t"], [(a, "b", a) for a in range(start, start + 15_000)])
-        transaction.end_statement()
+        writing(transaction).insert_many(engine.tables["t"], [(a, "b", a) for a in range(start, start + 15_000)])
+        writing(transaction).end_statement()
         early.after_statement(transaction)
     assert sum(log.rows_in_parts) == 60_000
     assert log.rows_in_parts[0] == FROM_ROWS
@@ -294,8 +297,8 @@ def test_every_row_travels_once_and_parts_become_as_large_as_they_may() -> None:
 
 def test_parts_of_large_rows_have_few() -> None:
     engine, transaction, log, early = transaction_that_travels()
-    transaction.insert_many(engine.tables["t"], [(a, "x" * 5_000, a) for a in range(170)])
-    transaction.end_statement()
+    writing(transaction).insert_many(engine.tables["t"], [(a, "x" * 5_000, a) for a in range(170)])
+    writing(transaction).end_statement()
     early.after_statement(transaction)
     assert log.rows_in_parts == [FROM_ROWS, *[13] * 5, 5], "the first part tells how large rows are"
 
@@ -306,8 +309,8 @@ def test_a_transaction_does_not_push_out_its_own_parts(monkeypatch: pytest.Monke
     monkeypatch.setattr(early_data, "SENT_BYTES", 200_000)
     engine, transaction, log, early = transaction_that_travels()
     for statement in range(5):
-        transaction.insert_many(engine.tables["t"], [(statement, f"{a} " + "x" * 1000, a) for a in range(200)])
-        transaction.end_statement()
+        writing(transaction).insert_many(engine.tables["t"], [(statement, f"{a} " + "x" * 1000, a) for a in range(200)])
+        writing(transaction).end_statement()
         early.after_statement(transaction)
     committed, elsewhere, here = arrived(engine, transaction, log, early)
     assert 0 < sum(log.rows_in_parts) < 1000

@@ -7,6 +7,7 @@ from threading import Barrier
 import pytest
 
 import exdbsql
+from tests.row_writes import writing
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
@@ -121,8 +122,8 @@ def test_a_pending_commit_reserves_its_local_hours(cluster):
     store, during = engine.tables["l"], engine.tables["l"].definition.columns[0].type.coerce
     one, two, three = engine.begin(), engine.begin(), engine.begin()
     for transaction, text in ((one, "[11,15)"), (two, "[14,18)"), (three, "[15,18)")):
-        transaction.insert(store, (during(text),))
-        transaction.end_statement()
+        writing(transaction).insert(store, (during(text),))
+        writing(transaction).end_statement()
     prepared = engine.prepare_commit(one)
     with pytest.raises(exdbsql.ConflictError, match="not known yet"):
         two.commit()

@@ -26,6 +26,7 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.model.difference import Sides
 from exdbsql.schema.types import codec
+from tests.row_writes import writing
 from waiting import eventually
 
 Query = Callable[..., list[tuple[Any, ...]]]
@@ -399,8 +400,8 @@ def test_an_entry_that_is_not_what_was_prepared_is_read(nodes: list[Database], q
     made = []
     for number in (1, 2):
         transaction = engine.begin()
-        transaction.insert(engine.tables["t"], (number, None, None))
-        transaction.end_statement()
+        writing(transaction).insert(engine.tables["t"], (number, None, None))
+        writing(transaction).end_statement()
         made.append(engine.prepare_commit(transaction))
     token = bytes(16)
     command = transaction_command(token, made[0])

@@ -21,6 +21,7 @@ from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ClusterError, Error
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 SCHEMA = Dictionary().with_all(parse_ddl("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY)"))
 
@@ -38,7 +39,7 @@ class Node:
     def put(self, *keys: int) -> None:
         transaction = self.engine.begin()
         for key in keys:
-            transaction.insert(self.engine.tables["t"], (key,))
+            writing(transaction).insert(self.engine.tables["t"], (key,))
         transaction.commit()
 
     def lose_all(self) -> None:

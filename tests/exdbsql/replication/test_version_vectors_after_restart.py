@@ -11,6 +11,7 @@ from exdbsql.replication.replicator import Replication
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from tests.row_writes import writing
 
 SCHEMA = "CREATE TABLE t (id int PRIMARY KEY); CREATE DISTRIBUTED TABLE x (id int PRIMARY KEY)"
 TOKEN = bytes(16)
@@ -39,7 +40,7 @@ def test_what_a_start_has_numbered_keeps_its_numbers(tmp_path: Path) -> None:
     engine = storage.engine
     transaction = engine.begin()
     for name in ("t", "x"):
-        transaction.insert(engine.tables[name], (1,))
+        writing(transaction).insert(engine.tables[name], (1,))
     prepared = engine.prepare_commit(transaction)
     storage.keep_prepared(TOKEN, prepared)
     entry = Entry(1, COMMAND, 0, 1, 1, 0, transaction_command(TOKEN, prepared))

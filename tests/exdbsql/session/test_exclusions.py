@@ -7,6 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
+from tests.row_writes import writing
 from waiting import DEADLINE_S, eventually
 
 BOOK = "INSERT INTO b VALUES (?, ?, int4range(?, ?))"
@@ -265,8 +266,8 @@ def test_a_row_written_on_the_snapshot_before_a_routine_is_checked_at_the_commit
     con.execute("INSERT INTO b VALUES (1, 7)")
     transaction.refresh()
     transaction.resume(None)
-    transaction.insert(transaction.table("b"), (2, 7, None))
-    transaction.end_statement()
+    writing(transaction).insert(transaction.table("b"), (2, 7, None))
+    writing(transaction).end_statement()
     transaction.catch_up()
     with pytest.raises(exdbsql.IntegrityError):
         transaction.commit()

@@ -1,0 +1,91 @@
+"""Decides which steps the changes of a statement need, and whether rows may take a step together."""
+
+from collections.abc import Collection, Sequence
+
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_column
+from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import CteScan, Plan, PointAccess, Scan, Values, walk
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, CheckedRow, Delete, Insert, Merge, as_tuple
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
+
+
+def has_one_row(source: Plan) -> bool:
+    """Whether a plan is one row of VALUES, or finds a row by its primary key."""
+    if isinstance(source, Values):
+        return len(source.rows) == 1
+    return isinstance(source, Scan) and isinstance(source.access, PointAccess)
+
+
+def assigned_columns(row: CheckedRow, values: Sequence[Expr], old_rel: int) -> frozenset[int]:
+    """The positions at which a new row may differ from the row of relation `old_rel`."""
+    assigned = frozenset(at for at, value in enumerate(values) if not is_column(value, old_rel, at))
+    return assigned.union(at for at, _ in row.generated)
+
+
+def keeps_keys(store: TableStore, assigned: Collection[int]) -> bool:
+    """Whether an update of these columns needs no check of a key. Referenced columns belong to a unique key."""
+    table, indexes = store.definition, store.checked_indexes
+    if any(index.is_computed for index in indexes) or not all(key.is_valid for key in table.foreign_keys):
+        return False
+    keys = table.key_positions, *(index.positions for index in indexes)
+    references = (table.column_positions(key.columns) for key in table.foreign_keys)
+    return not any(at in assigned for positions in (*keys, *references) for at in positions)
+
+
+def calls_volatile(value: object) -> bool:
+    """Whether plans or expressions call a volatile routine."""
+    return any(routine.volatility == "volatile" for routine in called_routines(value))
+
+
+def reads_tables(clauses: object) -> bool:
+    """Whether parts of a change read a table, directly or through a common table."""
+    return any(isinstance(node, (Scan, CteScan)) for node in walk(as_tuple(clauses)))
+
+
+def has_before_triggers(change: Change, event: str = "") -> bool:
+    """Whether a change has BEFORE or INSTEAD OF triggers, for one of its events or for any."""
+    firing = change.row.firing
+    return firing is not None and any(
+        one.timing != "AFTER" and not {*one.events}.isdisjoint((event,) if event else firing.events)
+        for one, _ in firing.own.triggers
+    )
+
+
+def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
+    """Whether a routine or another part can see or change rows in between. Each row is then written before the next."""
+    if may_change_a_row_twice(bound) or any(map(has_before_triggers, bound.changes)):
+        return True
+    if bound.is_batch:  # COPY must know the line at which a routine fails.
+        return bound.has_triggers or any(called_routines(evaluated_parts(bound)))
+    return bool(catalog.dictionary.routines) and calls_volatile(evaluated_parts(bound))
+
+
+def reads_after_writes(bound: BoundStatement) -> bool:
+    """Whether a statement that is not observed may read a table after its first write."""
+    match bound.change:
+        case _ if bound.change is None or len(bound.changes) > 1:
+            return True
+        case Insert(conflict=conflict, returning=returning) if conflict is not None:
+            return reads_tables((conflict, returning))
+        case Merge(whens=whens):
+            return reads_tables(whens)
+    return False
+
+
+def has_final_steps(change: Change, catalog: Catalog) -> bool:
+    """Whether a change has triggers, foreign keys or unique checks that follow its last row."""
+    table = change.row.table
+    if change.row.firing is not None or isinstance(change, Merge):
+        return True
+    if isinstance(change, Delete):
+        return any(catalog.dictionary.referencing(table.name))
+    if not isinstance(change, Insert):
+        return not keeps_keys(
+            catalog.table(table.name), assigned_columns(change.row, change.new_row, change.target_rel)
+        )
+    if table.foreign_keys or (conflict := change.conflict) is None or conflict.new_row is None:
+        return bool(table.foreign_keys)
+    return not keeps_keys(catalog.table(table.name), assigned_columns(change.row, conflict.new_row, conflict.old_rel))

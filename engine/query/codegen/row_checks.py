@@ -1,0 +1,34 @@
+"""Generates the lines that complete the variable ``row`` with its generated columns, and test NOT NULL and CHECK."""
+
+from collections.abc import Sequence
+
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
+from exdbsql.engine.query.codegen.module import Frame
+from exdbsql.engine.query.codegen.streams import StreamCompiler
+from exdbsql.engine.query.ir.expressions import Column
+from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.query.ir.statements import CheckedRow
+
+
+def row_checks(
+    streams: StreamCompiler, row: CheckedRow, nullable: Sequence[bool] = (), assigned: frozenset[int] | None = None
+) -> list[str]:
+    """The lines. If they are known, `nullable` tells which values may be NULL, and `assigned` which have changed."""
+    module, table, generated, lines = streams.module, row.table, dict(row.generated), []
+    compiler = streams.expressions(Frame(module, module.root.lines, {row.row_rel: "row"}))
+    if generated:
+        parts = [compiler.value(generated[at]) if at in generated else f"row[{at}]" for at in range(len(table.columns))]
+        lines.append(f"row = ({', '.join(parts)},)")
+    name = module.constant(table.name)
+    for at, column in enumerate(table.columns):
+        if (column.not_null or at in table.key_positions) and (not nullable or nullable[at] or at in generated):
+            lines += [f"if row[{at}] is None:", f"    null_violation({name}, {module.constant(column.name)})"]
+    validated = {check.name for check in table.checks if check.is_valid}
+    for constraint, check in row.checks:
+        read = (part.index for part in walk(check) if isinstance(part, Column))
+        if assigned is None or constraint not in validated or not (is_harmless(check) and assigned.isdisjoint(read)):
+            lines += [
+                f"if {compiler.false(check)}:",
+                f"    check_violation({name}, {module.constant(constraint)}, row)",
+            ]
+    return lines

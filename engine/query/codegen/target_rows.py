@@ -1,0 +1,109 @@
+"""Generates the steps of UPDATE, DELETE and MERGE that find, lock and recheck their target rows.
+
+An *item* is one row of each relation of the source. For MERGE, it begins with the number of the WHEN clause that applies.
+"""
+
+from exdbsql.engine.query.codegen.change_steps import calls_volatile, has_one_row
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_column, is_harmless
+from exdbsql.engine.query.codegen.module import Frame, indented, nested_loops
+from exdbsql.engine.query.codegen.recheck import recheck
+from exdbsql.engine.query.codegen.scans import key_of
+from exdbsql.engine.query.codegen.streams import StreamCompiler
+from exdbsql.engine.query.ir.plan import ListAccess, PointAccess, Scan, walk
+from exdbsql.engine.query.ir.statements import Delete, Merge, Update, as_tuple
+from exdbsql.engine.txn.lock_needs import key_columns
+from exdbsql.schema.base.lock_modes import REPLACED, UPDATED
+
+
+class TargetRows:
+    """Adds the steps of one change to the function. With `on_demand`, a row is found after the previous one is written.
+
+    Attributes:
+        loop: the head of the loop over the items.
+        key, old: the source of the target row's key, and of that row, within the loop.
+    """
+
+    def __init__(self, streams: StreamCompiler, change: Update | Delete | Merge, *, on_demand: bool) -> None:
+        self._streams, self._module, self._change, self._on_demand = streams, streams.module, change, on_demand
+        frame = self._frame = streams.module.root
+        if not isinstance(change, Merge):
+            streams.scans.expect_change(change.source)
+        clauses = streams.stream(change.source, frame, once=on_demand)
+        self._item = self._rows = streams.pattern(change.source, frame)
+        if isinstance(change, Merge):
+            self._choice = self._choosing(change)
+            clauses += [f"for action in ({self._choice},)", "if action is not None"]
+            self._item = f"action, {self._rows}"
+        self._find(clauses)
+        self.loop = f"for {self._item} in found:"
+        if change.row.is_view:
+            self.key, self.old = "None", streams.rows.tuple_of(change.key, frame)
+        else:
+            scan = next(one for one in walk(change.source) if isinstance(one, Scan) and one.rel == change.target_rel)
+            self.key = key_of(change.key, streams.expressions(frame))
+            self.old = frame.env[scan.rel] + "[:-1]" * scan.keyed
+            frame.lines += ["if txn.takes_locks:", *indented(self._locking(scan))]
+
+    def _find(self, clauses: list[str]) -> None:
+        if has_one_row(self._change.source):  # A comprehension would cost a call.
+            self._frame.lines += ["found = []", *nested_loops(clauses[:2], self._append_if(clauses[2:]))]
+        else:
+            items = f"({self._item}) {self._streams.joined(clauses)}"
+            self._frame.add(f"found = ({items})" if self._on_demand else f"found = [{items}]")
+
+    def _append_if(self, filters: list[str]) -> list[str]:
+        test = " and ".join(f"({one.removeprefix('if ')})" for one in filters)
+        return [f"if {test}:", f"    found.append({self._item})"] if test else [f"found.append({self._item})"]
+
+    def _choosing(self, change: Merge) -> str:
+        """Source of the number of the first WHEN clause that applies, or of None if there is nothing to do."""
+        body, name = Frame(self._module, [], dict(self._frame.env)), self._module.name("choose")
+        compiler = self._streams.expressions(body)
+        for number, when in enumerate(change.whens):
+            test = f"{compiler.value(change.key[0])} is {'not ' * when.matched}None"
+            test += "" if when.condition is None else f" and ({compiler.true(when.condition)})"
+            body.lines += [f"if {test}:", f"    return {None if when.action == 'nothing' else number}"]
+        self._frame.define(name, [self._rows], body, "None")
+        return f"{name}({self._rows})"
+
+    def _locking(self, scan: Scan) -> list[str]:
+        module, change, key = self._module, self._change, self.key
+        if isinstance(change, Merge):
+            key = f"None if {self._streams.expressions(self._frame).value(change.key[0])} is None else {key}"
+        is_by_key = isinstance(scan.access, PointAccess) or (
+            isinstance(scan.access, ListAccess) and not scan.access.index
+        )
+        call = (
+            f"lock_found(txn, {module.store(scan.table)}, found, [{key} for {self._item} in found], "
+            f"{self._mode(scan)}, {module.reader}.snapshot, recheck, {not is_by_key})"
+        )
+        if self._on_demand or calls_volatile(as_tuple(change)):
+            call = f"in_batches(lambda found: {call}, found, {not self._on_demand})"
+        return [*self._rechecking(scan), f"found = {call}"]
+
+    def _mode(self, scan: Scan) -> str:
+        """Source of the lock mode. If a key changes in a way that cannot be foreseen, its check strengthens the lock."""
+        change = self._change
+        if not isinstance(change, Update):
+            return str(REPLACED if isinstance(change, Delete) else UPDATED)
+        value, old = self._streams.expressions(self._frame).value, self._frame.env[scan.rel]
+        keys = ((at, change.new_row[at]) for at in key_columns(self._module.database.table(scan.table)))
+        generated = dict(change.row.generated)
+        changes = " or ".join(
+            f"{old}[{at}] != {value(new)}"
+            for at, new in keys
+            if is_harmless(new) and at not in generated and not is_column(new, scan.rel, at)
+        )
+        return f"{REPLACED} if all([{changes} for {self._item} in found]) else {UPDATED}" if changes else str(UPDATED)
+
+    def _rechecking(self, scan: Scan) -> list[str]:
+        """Lines that define a `Recheck`. For MERGE, a row that no longer matches leads to WHEN NOT MATCHED."""
+        module, target, is_merge = self._module, self._frame.env[scan.rel], isinstance(self._change, Merge)
+        body = Frame(module, [f"{self._item} = item"], dict(self._frame.env))
+        if_deleted = f"{target} = {module.bind('NULLS', (None,) * scan.width)}" if is_merge else "return None"
+        body.lines += ["if row is None:", f"    {if_deleted}", "else:", f"    {target} = row{' + (key,)' * scan.keyed}"]
+        test = recheck(self._streams, self._change.source, body)
+        if is_merge:
+            body.add(f"action = {self._choice} if {test} else None")
+            test = "action is not None"
+        return ["def recheck(item, key, row):", *indented([*body.lines, f"return ({self._item}) if {test} else None"])]

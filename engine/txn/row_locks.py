@@ -1,0 +1,143 @@
+"""The lock step of a statement with waiting locks. The statement continues after a wait, and never runs again.
+
+A grant brings this node up to date with the previous holder. If that holder has changed a locked row, READ COMMITTED
+goes on with the newest version. The higher isolation levels fail with 40001.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from typing import Any, Final, TypeVar
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.lock_needs import rows_of
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.base.lock_modes import KEY_SHARE, PROBE
+from exdbsql.schema.base.preemption import give_way, preempted
+
+T = TypeVar("T")
+
+Recheck = Callable[[Any, Key, Row | None], Any]
+"""``recheck(item, key, newest row)`` returns the item with that row, or None if it no longer qualifies."""
+
+_SINGLE_ROWS: Final = 8
+
+
+def lock_rows(
+    txn: Transaction, store: TableStore, keys: Collection[Key], mode: int, snapshot: int
+) -> Mapping[Key, Row | None]:
+    """Lock rows that were read at `snapshot`. Return the newest versions of the changed ones, with None if deleted.
+
+    The transaction keeps its snapshot until its next `refresh`.
+
+    Raises:
+        ConflictError: a row has changed, and the level is not READ COMMITTED.
+    """
+    if not keys or not (txn.is_plain or txn.is_shared(store)):
+        return {}
+    txn.locker.lock([(("row", store.definition.id), keys, mode)])
+    if store.changed_at <= snapshot:
+        return {}
+    changed = changed_rows(txn, store, keys, mode, snapshot)
+    for key, row in changed.items():
+        if txn.isolation != READ_COMMITTED:
+            raise constraints.write_conflict(store, key, None)
+        txn.note_newer(store, key, row)
+    if gone := {key for key, row in changed.items() if row is None}:  # Their locks would delay new rows.
+        txn.locker.unlock([(rows_of(store), gone, mode)])
+    return changed
+
+
+def changed_rows(
+    txn: Transaction, store: TableStore, keys: Collection[Key], mode: int, snapshot: int
+) -> dict[Key, Row | None]:
+    """The newest versions of the rows that others have changed. KEY_SHARE and PROBE regard only unique values."""
+    own, changed = txn.by_table[store].writes if store in txn.by_table else (), {}
+    indexes = (*store.unique_indexes, *store.exclusions) if mode == PROBE else store.unique_indexes
+    for key in store.changed_keys(snapshot, keys):
+        if key not in own:
+            row = store.newest(key)
+            old = store.get(key, snapshot) if mode & (KEY_SHARE | PROBE) else None
+            if old is None or row is None or any(one.value_of(old) != one.value_of(row) for one in indexes):
+                changed[key] = row
+    return changed
+
+
+def moved_rows(txn: Transaction, store: TableStore, snapshot: int) -> dict[Key, Row]:
+    """The rows that a deleted row may have become. A commit stores a new primary key as a deletion and an insert."""
+    if store.key_of is None:
+        return {}
+    own = txn.by_table[store].writes if store in txn.by_table else ()
+    rows = {key: row for key in store.changed_keys(snapshot) if key not in own and (row := store.newest(key))}
+    return rows if any(store.get(key, snapshot) is None for key in rows) else {}
+
+
+def lock_found(
+    txn: Transaction,
+    store: TableStore,
+    items: list[T],
+    keys: Sequence[Key | None],
+    mode: int,
+    snapshot: int,
+    recheck: Recheck,
+    may_move: bool,
+) -> list[T]:
+    """Lock the target rows of a change, and return the items that still qualify.
+
+    Args:
+        items: each has a target row and the rows that are joined to it.
+        keys: that of each target row, or None if MERGE has found no row.
+        may_move: whether a row can still qualify with another primary key.
+    """
+    changed = lock_rows(txn, store, [key for key in keys if key is not None] if None in keys else keys, mode, snapshot)
+    if not changed:
+        return items
+    moved = moved_rows(txn, store, snapshot) if may_move and None in changed.values() else {}
+    for key in keys if moved else ():
+        moved.pop(key, None)
+    kept = []
+    for item, key in zip(items, keys, strict=True):
+        if key in changed:
+            row = changed[key]
+            successor = None if row else _successor(txn, store, item, moved, mode, snapshot, recheck)
+            item = successor or recheck(item, key, row)
+        if item is not None:
+            kept.append(item)
+    return kept
+
+
+def _successor(
+    txn: Transaction, store: TableStore, item: Any, moved: dict[Key, Row], mode: int, snapshot: int, recheck: Recheck
+) -> Any:
+    """Lock and take the first of the moved rows that qualifies in the place of the item's deleted row."""
+    unmatched = recheck(item, None, None) if moved else None
+    for key, row in moved.items():
+        if preempted:
+            give_way()
+        if recheck(item, key, row) not in (None, unmatched):
+            del moved[key]
+            return recheck(item, key, lock_rows(txn, store, [key], mode, snapshot).get(key, row))
+    return None
+
+
+def in_batches(lock: Callable[[list[T]], list[T]], items: Iterable[T], grows: bool) -> Iterator[T]:
+    """Lock items shortly before their turn, because a routine can observe the order.
+
+    A batch is one item. If it `grows`, it is a fraction of the items so far, which bounds the number of round trips.
+    """
+    rest, count = iter(items), 0
+    while batch := list(islice(rest, 1 + count // _SINGLE_ROWS if grows else 1)):
+        count += len(batch)
+        yield from lock(batch)
+
+
+def catch_up(txn: Transaction) -> bool:
+    """Under READ COMMITTED, take the newest snapshot after a wait. Return whether the snapshot has moved."""
+    snapshot = txn.snapshot
+    if txn.isolation == READ_COMMITTED:
+        with txn._database.commit_lock:  # A commit changes its tables before it publishes their version.
+            pass
+        txn.refresh()
+    return txn.snapshot != snapshot

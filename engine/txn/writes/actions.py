@@ -1,0 +1,185 @@
+"""The AFTER step of changed rows: referential actions, foreign key checks and triggers.
+
+An action is a change of the referencing table, and fires its triggers. As in PostgreSQL, it runs as that table's owner.
+Tables whose keys are not enforced get waivers instead (:mod:`exdbsql.engine.txn.waivers`).
+"""
+
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
+from exdbsql.engine.txn.waivers import is_enforced, waive
+from exdbsql.engine.txn.writes.references import Child, Gone, check_children, check_parents, locked_children
+from exdbsql.schema.base.lock_modes import KEY_SHARE, REPLACED, UPDATED
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.table import ReferentialAction
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.writes.statement import Statement
+
+_MOST_SCANS: Final = 16
+"""Without an index on the referencing columns, more rows than this are handled together."""
+
+
+def run_after(statement: "Statement", events: Events, store: TableStore) -> None:
+    """Enforce the foreign keys for the events of a table, and fire their triggers."""
+    txn, triggers, rows = statement.txn, events.triggers, events.rows
+    links = txn.links
+    incoming = () if triggers.event == "INSERT" else links.incoming.get(store, ())
+    outgoing = () if triggers.event == "DELETE" else links.outgoing.get(store, ())
+    is_observed = triggers.has_early or (incoming and any(statement.has_triggers(one.child) for one in incoming))
+    for part in [[row] for row in rows] if is_observed and _may_go_singly(incoming, rows) else [rows]:
+        if triggers.has_early:
+            fire(txn, events, _only(events, part, early=True))
+        for reference in incoming:
+            if gone := _gone(reference, part):
+                _act(statement, reference, gone, deletes=triggers.event == "DELETE")
+        for reference in outgoing:
+            statement.checks.append(partial(_check_written, statement, reference, part))
+        if statement.fires_triggers:
+            statement.check_references()
+        if triggers.after_row:
+            fire(txn, events, _only(events, part, early=False) if triggers.has_early else part)
+
+
+def _only(events: Events, rows: Sequence[RowEvent], *, early: bool) -> list[RowEvent]:
+    every = events.triggers.after_row
+    return [
+        (key, old, new, [one for one in (every if triggers is None else triggers) if one.is_early is early])
+        for key, old, new, triggers in rows
+    ]
+
+
+def _may_go_singly(incoming: Sequence[Reference], rows: Sequence[RowEvent]) -> bool:
+    """If one row takes over the value of another, their referencing rows must be found before any of them changes."""
+    for reference in incoming:
+        if gone := _gone(reference, rows):
+            if len(gone) > _MOST_SCANS and reference.children is None and reference.by_prefix is None:
+                return False
+            if any(new is not None and reference.parent_value(new) in gone for new in gone.values()):
+                return False
+    return True
+
+
+def _gone(reference: Reference, rows: Sequence[RowEvent]) -> Gone:
+    read = reference.parent_value
+    return {
+        value: new
+        for _, old, new, _ in rows
+        if old is not None
+        and not reference.is_null(value := read(old))
+        and (new is None or read(new) != value or _is_respelled(reference, old, new))
+    }
+
+
+def _is_respelled(reference: Reference, old: Row, new: Row) -> bool:
+    """Whether equal keys differ, as 1.0 and 1.00 do. An action passes such a change on."""
+    columns = reference.parent.definition.columns
+    return any(
+        old[at] is not new[at] and columns[at].type.format(old[at]) != columns[at].type.format(new[at])
+        for at in reference.parent_positions
+    )
+
+
+def _check_written(statement: "Statement", reference: Reference, rows: Sequence[RowEvent]) -> None:
+    """A row may keep a reference that is invalid, unless the transaction has written that row before."""
+    txn, read, store = statement.txn, reference.child_value, reference.child
+    if not is_enforced(txn, store):
+        waive(txn, reference, [read(new) for _, _, new, _ in rows if new is not None])
+    elif not txn.deferral.is_deferred(reference.key):
+        current = txn.by_table[store].writes.get
+        keys = [key for key, old, new, _ in rows if new is not None and (old is None or read(old) != read(new))]
+        check_parents(txn, reference, filter(None, map(current, keys)), locks=txn.takes_locks)
+        if len(keys) < len(rows) and (rewritten := statement.rewritten.get(store)):
+            again = rewritten.intersection([key for key, _, _, _ in rows]).difference(keys)
+            check_parents(txn, reference, filter(None, map(current, again)))
+
+
+def _act(statement: "Statement", reference: Reference, gone: Gone, *, deletes: bool) -> None:
+    txn, key = statement.txn, reference.key
+    action = key.on_delete if deletes else key.on_update
+    if not is_enforced(txn, reference.parent):
+        waive(txn, reference, gone)
+    elif action is ReferentialAction.NO_ACTION:
+        if not txn.deferral.is_deferred(key):
+            statement.checks.append(partial(check_children, txn, reference, gone))
+        elif not deletes and key.on_delete is not ReferentialAction.NO_ACTION:
+            txn.defers_key_change = True  # The commit could take this UPDATE for a DELETE.
+    elif action is ReferentialAction.RESTRICT:
+        for value, _, _ in locked_children(txn, reference, gone, KEY_SHARE):
+            raise reference.remaining_child(value)
+    else:
+        change = partial(_change_children, statement, reference, action, gone, deletes)
+        may_leave_rows = action is ReferentialAction.SET_DEFAULT or statement.has_triggers(reference.child)
+        if owner := _other_owner(txn, reference.child, runs_code=may_leave_rows):
+            txn.given_values.run_as(owner, change)
+        else:
+            change()
+        if may_leave_rows:  # A BEFORE trigger may have kept a row, and the default may be the removed value.
+            statement.checks.append(partial(check_children, txn, reference, gone))
+
+
+def _other_owner(txn: Transaction, store: TableStore, *, runs_code: bool) -> str | None:
+    """The table's owner, if the action evaluates defaults, checks or triggers that must not run as the current role."""
+    if txn.given_values.settings is None or not (runs_code or txn.row_rules(store).checks_use_session):
+        return None
+    owner = txn.access_to(store.name).acl(ObjectKey("table", store.name)).owner
+    return None if owner == txn.given_values.current_user else owner
+
+
+def _change_children(
+    statement: "Statement", reference: Reference, action: ReferentialAction, gone: Gone, deletes: bool
+) -> None:
+    txn, store = statement.txn, reference.child
+    removes = deletes and action is ReferentialAction.CASCADE
+    columns = (deletes and reference.key.on_delete_columns) or reference.key.columns
+    triggers = statement.triggers_of(store, "DELETE" if removes else "UPDATE", columns)
+    children = locked_children(txn, reference, gone, REPLACED if removes else UPDATED)
+    txn.trigger_depth += 1  # PostgreSQL runs an action as a trigger.
+    try:
+        statement.before_statement(triggers)
+        rows = [None] * len(children) if removes else _new_rows(txn, reference, action, gone, columns, children)
+        accepted = txn.row_rules(store).accepted
+        if triggers.before_row or triggers.before_statement or txn.row_rules(store).checks_use_session:
+            for (_, key, old), new in zip(children, rows, strict=True):
+                if (row := statement.before_row(triggers, store, key, old, new)) is not None:
+                    statement.write_row(triggers, store, key, old, None if removes else accepted(row, txn))
+        else:
+            writes = {key: row and accepted(row, txn) for (_, key, _), row in zip(children, rows, strict=True)}
+            statement.change(triggers, store, writes, [old for _, _, old in children])
+        statement.check_keys()
+        statement.after_statement(triggers)
+    finally:
+        txn.trigger_depth -= 1
+
+
+def _new_rows(
+    txn: Transaction,
+    reference: Reference,
+    action: ReferentialAction,
+    gone: Gone,
+    columns: Sequence[str],
+    children: Sequence[Child],
+) -> Sequence[Row | None]:
+    """The referencing rows after an action that sets `columns`."""
+    store, rows = reference.child, []
+    positions = store.definition.column_positions(columns)
+    defaults = txn.row_rules(store).defaults(txn) if children and action is ReferentialAction.SET_DEFAULT else None
+    for value, _, row in children:
+        new, parent_row = list(row), gone[value]
+        for at in positions:
+            if action is ReferentialAction.CASCADE:
+                assert parent_row is not None
+                source = reference.parent_positions[reference.child_positions.index(at)]
+                new[at], own_type = parent_row[source], store.definition.columns[at].type
+                if new[at] is not None and own_type != reference.parent.definition.columns[source].type:
+                    new[at] = own_type.coerce(new[at])
+            else:
+                new[at] = None if defaults is None else defaults[at]
+        rows.append(tuple(new))
+    return rows

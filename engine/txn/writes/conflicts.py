@@ -1,0 +1,91 @@
+"""Finds and locks the existing row for ON CONFLICT. `arbiters` names the keys to consult, or is empty for all."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.exclusions import seen_conflict
+from exdbsql.engine.txn.lock_needs import new_values, rows_of, value_lock
+from exdbsql.engine.txn.row_locker import Need
+from exdbsql.engine.txn.row_locks import catch_up, changed_rows
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.writes.rows import newer_holders
+from exdbsql.schema.base.lock_modes import REPLACED
+
+_LARGEST_BATCH: Final = 1024
+
+
+def find_conflict(
+    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], row: Row
+) -> tuple[Key, Row] | tuple[None, None]:
+    """The visible row that conflicts with a proposed one, with its key."""
+    if (store.name, arbiters) not in txn.arbiters:  # A concurrent insert of the value is then a retryable conflict.
+        txn.arbiters |= {(store.name, arbiters)}
+    if store.primary is not None and (not arbiters or store.primary.name in arbiters):
+        key = store.primary.value_of(row)
+        if (found := txn.get(store, key)) is not None:
+            return key, found
+    for index in store.unique_indexes:
+        if (not arbiters or index.name in arbiters) and not index.is_null(value := index.verify(row)):
+            for item in txn.seek_items(index, value):
+                return item
+    for index in store.exclusions:
+        if not arbiters or index.name in arbiters:
+            other = seen_conflict(index, txn.by_table.get(store), index.verify(row), None, txn.snapshot)
+            if other is not None and (found := txn.get(store, other[1])) is not None:
+                return other[1], found
+    return None, None
+
+
+def lock_proposed(
+    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row], mode: int
+) -> Iterator[Row]:
+    """Yield each row once its conflicting row is locked in `mode`, or else its own keys.
+
+    A batch is locked only if that needs no wait. Waits are for single rows, in their order, as in PostgreSQL.
+    """
+    done, size = 0, _LARGEST_BATCH
+    while done < len(rows):
+        batch = rows[done : done + size]
+        if not txn.is_shared(store) or _try_lock(txn, store, arbiters, batch, mode):
+            yield from batch
+            done, size = done + len(batch), min(2 * size, _LARGEST_BATCH)
+        else:
+            size = max(len(batch) // 4, 1)
+
+
+def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row], mode: int) -> bool:
+    """Return False if a lock is busy, or if the snapshot had to move so that the search must be repeated."""
+    found = [find_conflict(txn, store, arbiters, row)[0] for row in rows]
+    existing = [key for key in found if key is not None]
+    new = [row for row, key in zip(rows, found, strict=True) if key is None]
+    keys = [] if store.key_of is None else [key for key in map(store.key_of, new) if txn.get(store, key) is None]
+    deferred = txn.deferral.deferred_of(store)
+    values = [one for one in new_values(store, [(None, None, row) for row in new]) if one[0].name not in deferred]
+    needs: list[Need] = [(rows_of(store), existing, mode), (rows_of(store), keys, REPLACED)]
+    locker = txn.locker
+    locker.settle()
+    position = locker.position
+    if not locker.lock(needs + [value_lock(*one) for one in values], waits=len(rows) == 1):
+        locker.unlock_from(position)
+        return False
+    if store.changed_at <= txn.snapshot:
+        return True
+    changed = [*changed_rows(txn, store, existing, mode, txn.snapshot)]
+    taken = [key for key in keys if store.changed_since(key, txn.snapshot) and _is_arbiter(store, arbiters)]
+    for index, listed in values:
+        if not arbiters or index.name in arbiters:
+            taken += [key for value in listed for key in newer_holders(txn, index, value)]
+    if not (changed or taken):
+        return True
+    if not catch_up(txn):
+        raise constraints.write_conflict(store, (changed or taken)[0], None)
+    if taken or len(rows) > 1:
+        locker.unlock_from(position)
+    return False
+
+
+def _is_arbiter(store: TableStore, arbiters: tuple[str, ...]) -> bool:
+    return store.primary is not None and (not arbiters or store.primary.name in arbiters)

@@ -1,0 +1,122 @@
+"""Checks foreign keys against the transaction's view, and takes the locks that keep them valid.
+
+The commit checks deferred keys and the changes of concurrent transactions (:mod:`exdbsql.engine.txn.foreign_key_checks`).
+"""
+
+from collections.abc import Iterable, Sequence
+from functools import partial
+
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.deferral import named_constraints
+from exdbsql.engine.txn.foreign_key_checks import left_behind
+from exdbsql.engine.txn.foreign_keys import Reference, Value
+from exdbsql.engine.txn.lock_needs import row_changes, rows_of
+from exdbsql.engine.txn.row_locks import catch_up, changed_rows, lock_rows
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.waivers import waivers_of
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.base.lock_modes import KEY_SHARE
+
+Gone = dict[Value, Row | None]
+"""Each referenced value that a change has removed, with the new version of its row, or None after a deletion."""
+
+Child = tuple[Value, Key, Row]
+
+
+def check_parents(txn: Transaction, reference: Reference, rows: Iterable[Row], *, locks: bool = False) -> None:
+    """Raise 23503 if a row references a missing value. With `locks`, lock the referenced rows."""
+    found: dict[Key, Value] = {}
+    values = dict.fromkeys(map(reference.child_value, rows))
+    for value in values:
+        if reference.is_null(value):
+            reference.check_match(value)
+        elif (key := reference.parent_key_seen(txn, value)) is not None:
+            found[key] = value
+        elif locks and txn.isolation == READ_COMMITTED:
+            txn.locker.reach_server(rows_of(reference.parent))  # The row may be newer than this node's state.
+            _lock_newest_parent(txn, reference, value)
+        else:
+            raise reference.missing_parent(value)
+    if locks and found and txn.is_shared(reference.parent):
+        needs = [(rows_of(reference.parent), found, KEY_SHARE)]
+        txn.locker.lock_soon(needs, partial(_verify_parents, txn, reference, found))
+
+
+def _verify_parents(txn: Transaction, reference: Reference, found: dict[Key, Value]) -> None:
+    if reference.parent.changed_at > txn.snapshot:
+        for key in changed_rows(txn, reference.parent, found, KEY_SHARE, txn.snapshot):
+            if txn.isolation != READ_COMMITTED:
+                raise constraints.write_conflict(reference.parent, key, None)
+            _lock_newest_parent(txn, reference, found[key])
+
+
+def _lock_newest_parent(txn: Transaction, reference: Reference, value: Value) -> None:
+    """Lock the committed row that has a referenced value now, or raise 23503."""
+    own = txn.by_table[reference.parent].writes if reference.parent in txn.by_table else ()
+    locked = None
+    while (keys := [key for key in reference.parent_keys(value) if key not in own]) != locked:
+        if not keys:
+            raise reference.missing_parent(value)
+        txn.locker.lock([(rows_of(reference.parent), keys, KEY_SHARE)])
+        locked = keys
+
+
+def locked_children(txn: Transaction, reference: Reference, gone: Gone, mode: int) -> list[Child]:
+    """The rows that reference removed values. The lock on the referenced rows keeps others from adding more."""
+    store = reference.child
+    if not txn.takes_locks:
+        return reference.children_seen(txn, gone)
+    txn.locker.settle()
+    if store.changed_at > txn.snapshot and not catch_up(txn):
+        with txn._database.commit_lock:
+            newest = reference.newest_children(gone)
+        for value, key in newest:
+            if store.changed_since(key, txn.snapshot):
+                raise left_behind(reference, value, deleted=gone[value] is None)
+    while True:
+        children = reference.children_seen(txn, gone)
+        if not (lock_rows(txn, store, [key for _, key, _ in children], mode, txn.snapshot) and catch_up(txn)):
+            return children
+
+
+def check_children(txn: Transaction, reference: Reference, gone: Gone) -> None:
+    """Raise 23503 if a row references a removed value that no other row has taken over."""
+    if missing := {value: new for value, new in gone.items() if reference.parent_key_seen(txn, value) is None}:
+        for value, _, _ in locked_children(txn, reference, missing, KEY_SHARE):
+            raise reference.remaining_child(value)
+
+
+def check_all(txn: Transaction, references: Iterable[Reference]) -> None:
+    """Check foreign keys for all rows that the transaction has written; 23503."""
+    waivers = waivers_of(txn)
+    for reference in references:
+        waived, read = waivers.get(reference.name, ()), reference.child_value
+        if (child := txn.by_table.get(reference.child)) is not None:
+            changes = row_changes(txn, child.store, child.writes)
+            rows = (row for _, old, row in changes if row and (old is None or read(old) != read(row)))
+            check_parents(txn, reference, (row for row in rows if read(row) not in waived))
+        if (parent := txn.by_table.get(reference.parent)) is not None:
+            gone = {
+                reference.parent_value(old): row for _, old, row in row_changes(txn, parent.store, parent.writes) if old
+            }
+            check_children(
+                txn, reference, {v: row for v, row in gone.items() if not (reference.is_null(v) or v in waived)}
+            )
+
+
+def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: bool) -> None:
+    """SET CONSTRAINTS, for the named constraints or for all. A constraint that becomes immediate is checked now.
+
+    Raises:
+        ProgrammingError: 42704, there is no such constraint; 42809, it is not deferrable.
+        IntegrityError: 23503, 23505.
+    """
+    references, keys = named_constraints(txn.definitions, names)
+    if not deferred:
+        check_all(txn, [one for one in references if txn.deferral.is_deferred(one.key)])
+        for store, key in keys:
+            overlay = txn.by_table.get(store)
+            if overlay is not None and txn.deferral.is_deferred(key):
+                constraints.check_index(overlay, store.indexes[key.name], list(overlay.writes), txn.snapshot)
+    txn.deferral = txn.deferral.after(names, deferred=deferred)

@@ -1,0 +1,260 @@
+"""The state of a change that has work after its last row.
+
+1. `begin` fires the BEFORE STATEMENT triggers. The statement's own reads do not see what they write.
+2. `before_row` fires the BEFORE ROW triggers. `insert`, `change` or `write_row` then writes rows and queues their events.
+3. `finish` checks unique keys, so ``UPDATE t SET k = k + 1`` may create transient duplicates.
+4. It then runs the AFTER step of the queued events (:mod:`.actions`).
+"""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import repeat
+from typing import NamedTuple, Self
+
+from exdbsql.engine.mvcc.keys import same
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.row_locks import catch_up
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.triggers import deferred
+from exdbsql.engine.txn.triggers.events import Events, RowEvent, Transition, applying, fire
+from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers, RelationTriggers
+from exdbsql.engine.txn.writes.actions import run_after
+from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.triggers import Event
+
+_NO_TRANSITION = Transition()
+
+
+class Target(NamedTuple):
+    """The triggers of one change.
+
+    Attributes:
+        events: in the order of their BEFORE STATEMENT triggers.
+        columns: those that SET names.
+    """
+
+    relation: RelationTriggers
+    events: tuple[Event, ...]
+    columns: tuple[str, ...] = ()
+
+
+class Statement:
+    """One run of a statement. One that may call routines uses it as a context manager.
+
+    Args:
+        relations: the triggers of the tables that referential actions reach, or None if the statement fires no trigger.
+        names: the relation of each change. Of several changes to one row, only the first applies.
+
+    Attributes:
+        checks: the pending checks of foreign keys. Without triggers, they wait until all actions have run.
+        rewritten: the updated rows that the transaction had written before.
+    """
+
+    _open: Events | None = None
+
+    def __init__(
+        self, txn: Transaction, relations: Mapping[str, RelationTriggers] | None = None, names: tuple[str, ...] = ()
+    ) -> None:
+        self.txn = txn
+        self.fires_triggers = relations is not None
+        self.checks: list[Callable[[], None]] = []
+        self.rewritten: dict[TableStore, set[Key]] = {}
+        self._relations, self._names = relations or {}, names
+        self._transitions: dict[tuple[str, Event], Transition] = {}
+        self._queue: list[Events] = []
+        self._unchecked: dict[TableStore, list[Key]] = {}
+        self._unplaced: list[tuple[TableStore, list[Row]]] = []
+        self._changed: set[tuple[TableStore, Key]] | None = set() if len(names) > 1 else None
+
+    def __enter__(self) -> Self:
+        txn = self.txn
+        self._before = txn.changing, txn.trigger_depth
+        txn.changing += self._names
+        return self
+
+    def __exit__(self, kind: object, error: object, traceback: object) -> None:
+        self.txn.changing, self.txn.trigger_depth = self._before
+
+    # Statement triggers
+
+    def has_triggers(self, store: TableStore) -> bool:
+        """Whether a referential action on a table may fire triggers."""
+        return store.name in self._relations
+
+    def triggers_of(self, store: TableStore, event: Event, columns: tuple[str, ...]) -> EventTriggers:
+        """The triggers that a referential action fires."""
+        relation = self._relations.get(store.name)
+        return NO_TRIGGERS[event] if relation is None else self.select(Target(relation, (), columns), event)
+
+    def select(self, target: Target, event: Event) -> EventTriggers:
+        """The triggers that an event of a change fires."""
+        return target.relation.select(event, target.columns, self.txn.given_values.is_replica)
+
+    def begin(self, target: Target) -> None:
+        """Fire the BEFORE STATEMENT triggers of a change."""
+        for event in target.events:
+            self.before_statement(self.select(target, event))
+
+    def end(self, target: Target) -> None:
+        """Queue the AFTER STATEMENT triggers of a change."""
+        for event in reversed(target.events):
+            self.after_statement(self.select(target, event))
+
+    def before_statement(self, triggers: EventTriggers) -> None:
+        """Fire the BEFORE STATEMENT triggers, unless an earlier change of this statement has."""
+        transition = self._transitions.get(triggers.key)
+        if transition is None or transition.is_closed:
+            transition = self._transitions[triggers.key] = Transition()
+            for trigger in triggers.before_statement:
+                event = None, None, None, applying(self.txn, (trigger,), None, None)
+                fire(self.txn, Events(triggers, transition, None, []), [event])
+
+    def after_statement(self, triggers: EventTriggers) -> None:
+        """Queue the AFTER STATEMENT triggers, in the place of an earlier event that has not fired."""
+        if triggers.after_statement:
+            transition = self._transitions[triggers.key]
+            if transition.statement_event is not None:
+                transition.statement_event.rows.clear()
+            event = None, None, None, applying(self.txn, triggers.after_statement, None, None)
+            transition.statement_event = Events(triggers, transition, None, [event])
+            self._queue.append(transition.statement_event)
+            self._open = None
+
+    # Single rows, for a statement whose routines or other parts can change them meanwhile
+
+    def before_row(
+        self, triggers: EventTriggers, store: TableStore | None, key: Key, old: Row | None, new: Row | None
+    ) -> Row | None:
+        """Fire the BEFORE or INSTEAD OF triggers. Return the row to write or delete, or None to skip it."""
+        txn = self.txn
+        if store is not None and old is not None:
+            if self._changed is not None and (store, key) in self._changed:
+                return None
+            if triggers.before_row:
+                self._check_unchanged(store, key, old, "updated")
+        if triggers.generated and triggers.before_row and new is not None:
+            new = tuple([None if at in triggers.generated else value for at, value in enumerate(new)])
+        for trigger in triggers.before_row:
+            if trigger.condition is None or trigger.condition(txn, old, new):
+                function = self._transitions[triggers.key].function(txn, trigger)
+                txn.trigger_depth += 1  # `__exit__` restores it after an error.
+                row = function(txn, old, new)
+                txn.trigger_depth -= 1
+                if row is None:
+                    return None
+                new = new and row
+        return old if new is None else new
+
+    def write_row(self, triggers: EventTriggers, store: TableStore, key: Key, old: Row, new: Row | None) -> None:
+        """Replace or delete a row that has passed `before_row`."""
+        self._check_unchanged(store, key, old, "deleted" if new is None else "updated")
+        if self._changed is not None:
+            self._changed.add((store, key))
+        self.change(triggers, store, {key: new}, (old,))
+
+    def _check_unchanged(self, store: TableStore, key: Key, old: Row, verb: str) -> None:
+        """A routine may have changed the row, or moved the snapshot past another transaction's change of it."""
+        txn = self.txn
+        if txn.newer_rows:
+            catch_up(txn)
+        if (current := txn.get(store, key)) is old:
+            return
+        if store not in txn.by_table or key not in txn.by_table[store].writes:
+            if current != old:
+                raise constraints.write_conflict(store, key, None)
+        elif store.key_of is not None or current != old:  # A scan copies the rows of a table without a key.
+            raise OperationalError(
+                f"tuple to be {verb} was already modified by an operation triggered by the current command",
+                sqlstate="27000",
+                hint="Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
+            )
+
+    # Writes
+
+    def insert(self, triggers: EventTriggers, store: TableStore, rows: Sequence[Row]) -> list[Key]:
+        """Insert rows, and return their keys."""
+        keys = insert_rows(self.txn, store, rows)
+        if store.checked_indexes:
+            self._unchecked.setdefault(store, []).extend(keys)
+        self._queue_rows(triggers, store, zip(keys, repeat(None), rows, repeat(None)))
+        return keys
+
+    def change(
+        self, triggers: EventTriggers, store: TableStore, writes: dict[Key, Row | None], olds: Sequence[Row]
+    ) -> None:
+        """Replace or delete the locked rows `olds`. The transaction takes ownership of the dictionary."""
+        txn, keys, rows = self.txn, [*writes], [*writes.values()]
+        new_keys, moved = keys, []
+        if triggers.event == "UPDATE":
+            if store.key_of is not None and (new_keys := [*map(store.key_of, filter(None, rows))]) != keys:
+                moved = [at for at, key in enumerate(keys) if not same(key, new_keys[at])]
+                writes.update({keys[at]: None for at in moved})
+            if store.definition.foreign_keys and (own := txn.by_table.get(store)) is not None:
+                again = (new for key, new in zip(keys, new_keys, strict=True) if key in own.writes)
+                self.rewritten.setdefault(store, set()).update(again)
+        txn.write(store, writes)
+        self._unchecked.setdefault(store, []).extend(keys)
+        if moved:
+            self._unplaced.append((store, [row for at in moved if (row := rows[at]) is not None]))
+            if not any(txn.get_each(store, [new_keys[at] for at in moved])):  # Otherwise a later row may free the key.
+                self._place(*self._unplaced.pop())
+        self._queue_rows(triggers, store, zip(new_keys, olds, rows, repeat(None)))
+
+    def _place(self, store: TableStore, rows: list[Row]) -> None:
+        """Write updated rows under their new primary keys."""
+        if self.txn.newer_rows:
+            catch_up(self.txn)
+        self._unchecked[store] += insert_rows(self.txn, store, rows)
+
+    def _queue_rows(self, triggers: EventTriggers, store: TableStore, events: Iterable[RowEvent]) -> None:
+        transition, last = self._transitions.get(triggers.key, _NO_TRANSITION), self._open
+        if triggers.has_after_conditions:
+            events = [(key, old, new, applying(self.txn, triggers.after_row, old, new)) for key, old, new, _ in events]
+        if triggers.has_transition_tables:
+            events = list(events)
+            transition.old_rows += [event[1] for event in events if event[1] is not None]
+            transition.new_rows += [event[2] for event in events if event[2] is not None]
+        if (
+            last is None
+            or last.triggers is not triggers
+            or last.transition is not transition
+            or last.store is not store
+        ):
+            last = self._open = Events(triggers, transition, store, [])
+            self._queue.append(last)
+        last.rows.extend(events)
+
+    # The end
+
+    def check_keys(self) -> None:
+        """Check the unique keys of the rows that were written since the last call."""
+        if self.txn.newer_rows:
+            catch_up(self.txn)
+        while self._unplaced:
+            self._place(*self._unplaced.pop())
+        for store, keys in self._unchecked.items():
+            check_keys(self.txn, store, [*dict.fromkeys(keys)])
+        self._unchecked.clear()
+
+    def check_references(self) -> None:
+        """Run the pending `checks`."""
+        for check in self.checks:
+            check()
+        self.checks.clear()
+
+    def finish(self) -> None:
+        """Check all keys, run the referential actions and fire the AFTER triggers."""
+        txn, self._changed = self.txn, None
+        self.check_keys()
+        if self.fires_triggers:
+            deferred.check_memory(txn, sum(len(events.rows) for events in self._queue))
+        for events in self._queue:  # Actions append to it.
+            if events is self._open:
+                self._open = None
+            if events.store is None:
+                fire(txn, events, events.rows)
+            elif events.rows:
+                run_after(self, events, events.store)
+        self.check_references()

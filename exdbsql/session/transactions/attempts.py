@@ -1,0 +1,29 @@
+"""The loop that runs work again after a conflict. A lock wait under READ COMMITTED never leads here.
+
+The work is an autocommit statement, a transaction with only DDL, or an optimistic READ COMMITTED transaction
+(:mod:`.read_committed`). The client has seen no result that a new attempt could contradict.
+"""
+
+import itertools
+from collections.abc import Callable
+from typing import TypeVar
+
+from exdbsql.schema.errors import ConflictError
+from exdbsql.session.locking.locks import SessionLocks
+
+T = TypeVar("T")
+
+
+def retry(locks: SessionLocks, conflict: ConflictError, again: Callable[[ConflictError, int], T]) -> T:
+    """Call ``again(conflict, number of conflicts)`` until it succeeds. It raises that conflict to give up."""
+    for attempt in itertools.count(1):
+        if not locks.retries(conflict, attempt):
+            break
+        locks.undo_effects()
+        try:
+            return again(conflict, attempt)
+        except ConflictError as later:
+            if later is conflict:
+                raise
+            conflict = later
+    raise conflict
