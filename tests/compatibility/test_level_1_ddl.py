@@ -14,6 +14,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.types import codec
 from exdbsql.schema.types.sql_types import TEXT
 from logged_ddl import replay_text
 
@@ -179,5 +180,6 @@ def test_a_start_up_script_converts_rows_under_its_own_settings():
     SET TimeZone = 'Asia/Tokyo'; SET DateStyle = 'ISO, DMY';
     ALTER TABLE t ALTER at TYPE timestamptz; ALTER TABLE t ALTER day TYPE date USING day::date;
     """
-    (rows,) = exdbsql.load_dictionary(script).seed.tables.values()
-    assert list(rows) == [(datetime(2020, 1, 1, tzinfo=UTC), date(2025, 4, 3))]
+    (packed,) = exdbsql.load_dictionary(script).seed.tables.values()
+    _, (row,) = codec.unpack(packed)
+    assert tuple(row) == (datetime(2020, 1, 1, tzinfo=UTC), date(2025, 4, 3))
