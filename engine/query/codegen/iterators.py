@@ -32,6 +32,8 @@ class IteratorCompiler:
         match plan:
             case Project():
                 return self.rows.generator(plan, frame)
+            case Cut() if self.rows.locks.is_traced(plan):
+                return self.iterator(plan.child, frame)
             case Cut():
                 return f"(row[:{plan.visible}] for row in {self._named(plan.child, frame)})"
             case Distinct():

@@ -11,6 +11,7 @@ from exdbsql.engine.query.codegen.aggregates import AggregateCompiler
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, bare_columns, column_lists, column_scan
 from exdbsql.engine.query.codegen.deferral import must_wait, on_first_use, only_if
 from exdbsql.engine.query.codegen.iterators import IteratorCompiler, united
+from exdbsql.engine.query.codegen.locking import LockCompiler
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.sequence_calls import batch_draw, batch_template, draws, late_draws
 from exdbsql.engine.query.codegen.streams import StreamCompiler
@@ -40,7 +41,6 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.runtime.pipelines import Spool
-from exdbsql.engine.query.runtime.row_locks import lock_each, lock_rows
 from exdbsql.schema.base.recursion import recursive
 
 
@@ -52,12 +52,17 @@ class RowsCompiler:
         self.subqueries = SubqueryCompiler(module, self)
         self.streams = StreamCompiler(module, self)
         self.iterators = IteratorCompiler(module, self)
+        self.locks = LockCompiler(module, self)
         self.aggregates = AggregateCompiler(module, self.streams)
 
     @recursive
     def rows(self, plan: Plan, frame: Frame) -> str:
         """Source of the list of output tuples; lines that it needs are added to `frame`."""
         match plan:
+            case Project() if self.locks.is_traced(plan):
+                return f"[{self.generator(plan, frame)[1:-1]}]"
+            case Cut() if self.locks.is_traced(plan):
+                return self.rows(plan.child, frame)
             case Project():
                 return self._project(plan, frame)
             case Values():
@@ -160,6 +165,8 @@ class RowsCompiler:
 
     def _element(self, plan: Project, frame: Frame) -> str:
         """The output tuple; the row itself where the output is just all columns of one relation."""
+        if self.locks.is_traced(plan):
+            return self.locks.traced_row(plan, frame)
         whole = self._whole_row(plan)
         if whole is not None:
             return frame.env[whole]
@@ -191,7 +198,7 @@ class RowsCompiler:
 
     def _whole_row(self, plan: Project) -> int | None:
         rels = provided_rels(plan.child)
-        if len(rels) != 1:
+        if len(rels) != 1 or self.locks.is_traced(plan):
             return None
         (rel,) = rels
         same = all(isinstance(e, Column) and e.rel == rel and e.index == i for i, e in enumerate(plan.exprs))
@@ -207,7 +214,7 @@ class RowsCompiler:
     def _sort(self, plan: Sort, frame: Frame) -> str:
         scan = self._plain_scan(plan.child)
         rows = self.rows(plan.child, frame) if scan is None else self.streams.all_rows(scan.table)
-        return f"sorted_rows({rows}, {self._keys(plan)})"
+        return f"sorted_rows({rows}, {self.sort_keys(plan)})"
 
     def _plain_scan(self, plan: Plan) -> Scan | None:
         """The scan of a table whose rows a plan gives as they are: whoever does not change the list may share it."""
@@ -217,7 +224,8 @@ class RowsCompiler:
                 return scan
         return None
 
-    def _keys(self, plan: Sort) -> str:
+    def sort_keys(self, plan: Sort) -> str:
+        """The global name of the keys of a sort."""
         return self.module.bind("keys", tuple((k.index, k.descending, k.nulls_first) for k in plan.keys))
 
     def _count(self, count: Expr, clause: str, frame: Frame) -> str:
@@ -234,19 +242,11 @@ class RowsCompiler:
         if plan.limit is not None:
             limit = frame.assign("limit", self._count(plan.limit, "LIMIT", frame))
         stop = f"None if {limit} is None else {limit} + ({offset} or 0)" if plan.offset is not None else limit
-        rows = partial(self._locked_rows if plan.locks else sliced, plan, offset, stop, frame)
+        rows = partial(self.locks.locked_rows if plan.locks else sliced, plan, offset, stop, frame)
         if plan.limit is None or not (plan.locks or must_wait(self.module, plan.child)):
             return rows()
         with only_if(f"{limit} != 0", frame):
             return f"({rows()} if {limit} != 0 else [])"
-
-    def _locked_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
-        child, bind = plan.child, self.module.bind
-        rows = self.generator(child, frame) if isinstance(child, Project) else self.iterators.iterator(child, frame)
-        arguments = f"txn, {rows}, {bind('locks', plan.locks)}"
-        if plan in self.module.pipelined:
-            return f"islice({bind('lock_each', lock_each)}({arguments}), {offset}, {stop})"
-        return f"{bind('lock_rows', lock_rows)}({arguments}, {stop})[{offset}:]"
 
     def _first_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
         if isinstance(plan.child, Project):
@@ -257,7 +257,7 @@ class RowsCompiler:
             return f"list(islice({self.iterators.iterator(plan.child, frame)}, {offset}, {stop}))"
         if isinstance(plan.child, Sort) and plan.limit is not None:
             cut = f"[{offset}:]" if plan.offset is not None else ""
-            return f"{top_rows(self, plan.child, stop, self._keys(plan.child), frame)}{cut}"
+            return f"{top_rows(self, plan.child, stop, self.sort_keys(plan.child), frame)}{cut}"
         return f"{self.rows(plan.child, frame)}[{offset if offset != 'None' else ''}:{stop if stop != 'None' else ''}]"
 
     def _limit_with_ties(self, plan: LimitWithTies, frame: Frame) -> str:

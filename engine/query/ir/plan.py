@@ -431,11 +431,12 @@ LOCK_STRENGTHS: Final = ("KEY SHARE", "SHARE", "NO KEY UPDATE", "UPDATE")
 class RowLock:
     """A locking clause for one table.
 
-    `key` has output positions. `strength` is one of `LOCK_STRENGTHS`. `option` is NOWAIT, SKIP LOCKED or empty.
+    `rel` is the relation of its scan, which may lie in a subquery. `strength` is one of `LOCK_STRENGTHS`. `option` is
+    NOWAIT, SKIP LOCKED or empty.
     """
 
     table: str
-    key: tuple[int, ...]
+    rel: int
     strength: str
     option: str
 

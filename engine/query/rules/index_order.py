@@ -70,7 +70,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
             case Limit(child=Project(child=Join() | Aggregate(per_row=True) as stream) as project, limit=Expr()):
                 wanted = _wanted(node, statistics)
                 return replace(node, child=replace(project, child=_with_leading(stream, None, wanted, statistics)))
-            case Cut(child=Limit(child=Project() as project, locks=()) as limit, visible=visible):
+            case Cut(child=Limit(child=Project() as project) as limit, visible=visible):
                 return replace(limit, child=_narrowed(project, visible))
             case Cut(child=Project() as project, visible=visible):
                 return _narrowed(project, visible)
@@ -97,7 +97,7 @@ def _limit_by_index(limit: Limit, project: Project, keys: tuple[OrderColumn, ...
     found = _ordered(project, keys, wanted, statistics)
     if found is not None:
         return replace(limit, child=found)
-    if wanted is not None and not limit.locks:
+    if wanted is not None:
         for width in range(len(keys) - 1, 0, -1):
             if not used_rels(project.exprs[keys[width - 1].index]):
                 continue  # a constant orders nothing

@@ -58,10 +58,12 @@ class Pipelining:
 
     Attributes:
         spooled: the numbers of the common table expressions whose rows are in a `Spool`.
+        fetched: the locking Limit, if any, of which a cursor returns each row. It locks one batch for each fetch.
     """
 
     def __init__(self) -> None:
         self.spooled: set[int] = set()
+        self.fetched: Limit | None = None
         self._ctes: dict[int, Plan] = {}
         self._decided: dict[int, bool] = {}
         self._wanted: Expr | None = None

@@ -1,66 +1,156 @@
 """Executes the locking clauses of queries.
 
-Selected rows are collected while the statement runs. With waiting locks, they join the statement's `LockNeeds`. An
-optimistic transaction afterwards writes each row selected FOR UPDATE unchanged, so that certification checks it.
+With waiting locks, rows are locked in batches while the query runs, since a request may use the network. A result row
+whose table rows have changed is computed again from their newest versions, or omitted if they no longer qualify.
+
+An optimistic transaction afterwards writes each row selected FOR UPDATE unchanged, so that certification checks it.
+
+Below a lock, the last element of each row is its *trace*: the input rows of its projection, and then the function that
+computes it again.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import lru_cache, partial
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from typing import Any
+from typing import Any, NamedTuple
 
-from exdbsql.engine.mvcc.keys import value_reader
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.query.ir.plan import RowLock
-from exdbsql.engine.txn import row_locks
 from exdbsql.engine.txn.row_locker import RowLocker
+from exdbsql.engine.txn.row_locks import lock_rows, moved_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import OperationalError
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
 
-_key_reader = lru_cache(256)(partial(value_reader, may_be_nan=True))
+
+class LockedTable(NamedTuple):
+    """A table of a locking clause. `path` has a position in each trace on the way from a result row to the table."""
+
+    clause: RowLock
+    store: TableStore
+    path: tuple[int, ...]
+
+    def key(self, row: Row) -> Key:
+        """The key of the table row behind a result row."""
+        for at in self.path:
+            row = row[-1][at]
+        key_of = self.store.key_of
+        return row[-1] if key_of is None else key_of(row)
 
 
-def lock_rows(transaction: Transaction, rows: Iterable[Row], locks: Sequence[RowLock], stop: int | None) -> list[Row]:
-    """The first `stop` rows that can be locked. Rows are requested in batches, since a request may use the network."""
-    locker, rows = transaction.given_values.locker, iter(rows)
-    found: list[Row] = []
-    while batch := list(islice(rows, None if stop is None else stop - len(found))):
-        if locker is not None:
-            for lock in locks:
-                batch = _locked(transaction, locker, batch, lock)
-        found += batch
-    return found
+def recomputed(row: Row, newer: Mapping[int, Row]) -> Row | None:
+    """A traced row with newer versions of table rows, by relation number. None if it no longer qualifies."""
+    *inputs, compute = row[-1]
+    result: Row | None = compute(newer, *inputs)
+    return result
 
 
-def lock_each(transaction: Transaction, rows: Iterable[Row], locks: Sequence[RowLock]) -> Iterator[Row]:
-    """Like `lock_rows`, for a reader that may stop at any row."""
-    for row in rows:
-        yield from lock_rows(transaction, (row,), locks, None)
+class QueryLocks:
+    """One run of a locking clause. `reader` is the view of the tables that the query scans."""
 
+    def __init__(self, txn: Transaction, reader: Transaction, tables: Sequence[LockedTable]) -> None:
+        self._txn, self._reader, self._tables, self._snapshot = txn, reader, tables, reader.snapshot
+        self._deleted: list[Row] = []
+        self._successors: dict[int, dict[Key, Key]] = {}
 
-def _locked(transaction: Transaction, locker: RowLocker, rows: list[Row], lock: RowLock) -> list[Row]:
-    store = transaction.table(lock.table)
-    keys = list(map(_key_reader(tuple(lock.key)), rows))
-    mode = ROW_STRENGTHS[lock.strength]
-    if not lock.option or locker.claim(transaction, store, keys, mode, lock.skips):
-        if transaction.takes_locks:
-            row_locks.lock_rows(transaction, store, keys, mode, transaction.snapshot)
-        locker.selected.append((store, keys, mode))
-        return rows
-    if not lock.skips:
-        raise OperationalError(
-            f'could not obtain lock on row in relation "{store.name}"',
-            sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
-            hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED skips such rows",
-        )
-    half = len(rows) // 2
-    if not half:
-        return []
-    return _locked(transaction, locker, rows[:half], lock) + _locked(transaction, locker, rows[half:], lock)
+    def rows(self, source: Iterable[Row], width: int, wanted: Callable[[int], int | None]) -> Iterator[Row]:
+        """The rows that are locked and still qualify, cut to `width`.
+
+        `wanted` takes the number of rows so far, and returns how many more are certain to be read, or None for all.
+        A row with a new primary key comes last unless all are read, because it may really be an unrelated new row.
+        """
+        rest, count, is_last_pass = iter(source), 0, False
+        while True:
+            size = wanted(count)
+            if batch := list(islice(rest, size)):
+                if self._txn.given_values.locker is not None:
+                    batch = self._locked(batch, follows_moves=is_last_pass or size is None)
+                count += len(batch)
+                yield from [row[:width] for row in batch]
+            elif self._deleted:
+                rest, self._deleted, is_last_pass = iter(self._deleted), [], True
+            else:
+                return
+
+    def _locked(self, rows: list[Row], *, follows_moves: bool) -> list[Row]:
+        """Lock the rows of all tables before the recheck, because one commit may have changed both sides of a join."""
+        txn, newer = self._txn, dict[int, dict[int, Row]]()
+        for table in self._tables:
+            store, mode = table.store, ROW_STRENGTHS[table.clause.strength]
+            if txn.takes_locks and self._reader is not txn and store in txn.by_table:
+                rows = [row for row in rows if not self._is_own_change(store, table.key(row))]
+            if table.clause.option and rows:
+                rows = self._claimed(rows, table, mode)
+            keys = list(map(table.key, rows))
+            if txn.takes_locks and (changed := lock_rows(txn, store, keys, mode, self._snapshot)):
+                rows = list(self._surviving(rows, table, changed, newer, follows_moves))
+                keys = [key for key in keys if changed.get(key, ()) is not None]
+            txn.locker.selected.append((store, keys, mode))
+        if not newer:
+            return rows
+        return [
+            new for row in rows if give_way() and (new := recomputed(row, newer[id(row)]) if id(row) in newer else row)
+        ]
+
+    def _is_own_change(self, store: TableStore, key: Key) -> bool:
+        """Whether this transaction has changed a row since the query began. PostgreSQL then omits the row."""
+        writes = self._txn.by_table[store].writes
+        if key in writes:
+            return writes[key] is not self._reader.get(store, key)
+        return store.get(key, self._snapshot) is None
+
+    def _claimed(self, rows: list[Row], table: LockedTable, mode: int) -> list[Row]:
+        """The rows that can be locked without a wait."""
+        if self._txn.locker.claim(self._txn, table.store, list(map(table.key, rows)), mode, table.clause.skips):
+            return rows
+        if not table.clause.skips:
+            raise OperationalError(
+                f'could not obtain lock on row in relation "{table.store.name}"',
+                sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
+                hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED skips such rows",
+            )
+        half = len(rows) // 2
+        return self._claimed(rows[:half], table, mode) + self._claimed(rows[half:], table, mode) if half else []
+
+    def _surviving(
+        self,
+        rows: list[Row],
+        table: LockedTable,
+        changed: Mapping[Key, Row | None],
+        newer: dict[int, dict[int, Row]],
+        follows_moves: bool,
+    ) -> Iterator[Row]:
+        """The result rows whose table row still exists. Its newest version is added to `newer`, by their identity."""
+        store, moved = table.store, {}
+        if follows_moves and not table.clause.option and None in changed.values():
+            candidates = moved_rows(self._txn, store, self._snapshot)
+            moved = {key: row for key, row in candidates.items() if store.get(key, self._snapshot) is None}
+        for row in rows:
+            if (key := table.key(row)) in changed:
+                versions = newer.setdefault(id(row), {})
+                version = changed[key] if changed[key] is not None else self._successor(row, table, moved, versions)
+                if version is None:
+                    if not (follows_moves or table.clause.option):
+                        self._deleted.append(row)
+                    continue
+                versions[table.clause.rel] = version if store.key_of else (*version, key)
+            yield row
+
+    def _successor(self, row: Row, table: LockedTable, moved: dict[Key, Row], versions: dict[int, Row]) -> Row | None:
+        """Lock the first of the moved rows that qualifies in the place of a deleted row, and replaces no other."""
+        rel, old_key = table.clause.rel, table.key(row)
+        replaced = self._successors.setdefault(rel, {})
+        for key, version in moved.items():
+            give_way()
+            if replaced.get(key, old_key) == old_key and recomputed(row, versions | {rel: version}):
+                replaced[key], mode = old_key, ROW_STRENGTHS[table.clause.strength]
+                self._txn.locker.selected.append((table.store, [key], mode))
+                return lock_rows(self._txn, table.store, [key], mode, self._snapshot).get(key, version)
+        return None
 
 
 def with_row_locks(call: Run) -> Run:
@@ -70,7 +160,6 @@ def with_row_locks(call: Run) -> Run:
         locker = transaction.given_values.locker
         if locker is None:
             return call(transaction, parameters)
-        locker.begin_statement()
         outer, locker.selected = locker.selected, []
         try:
             outcome = call(transaction, parameters)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.functions.table_functions import FunctionsInFrom
 from exdbsql.engine.query.binder.queries.joins import JoinBinder
-from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause, Locking, locked_tables, result_columns
+from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause, Locking, locked_tables
 from exdbsql.engine.query.binder.routines.variables import transition_table
 from exdbsql.engine.query.binder.row_types import type_of_view
 from exdbsql.engine.query.binder.system.system_columns import needs_row_ids, scan_of
@@ -158,11 +158,11 @@ class FromBinder:
         return None if self._locking is None else self._locking.for_query(alias, is_view=is_view)
 
     def _result_columns(self, rel: int, plan: Plan, inherited: InheritedClause | None) -> Sequence[OutputColumn]:
-        """The columns of a view or subquery that names can refer to. The locking clauses get the others."""
+        """Register a view or subquery, and return its columns."""
         self.context.has_queries_in_from = True
         if self._locking is not None and inherited is not None:
-            self._locking.add_query(rel, plan, inherited)
-        return result_columns(plan, inherited)
+            self._locking.add_query(rel, inherited)
+        return output_columns(plan)
 
 
 def _own_columns(oid: int, source: Source) -> list[Origin]:

@@ -1,10 +1,9 @@
 """Binds the locking clauses of a SELECT, at any depth of a statement.
 
-1. The key of each locked table becomes hidden output columns, and the query locks its result rows.
-2. A clause also applies to the views and subqueries in FROM. They inherit it and return their keys as extra columns, so
-   only the rows that the outer query returns are locked.
-3. A subquery with LIMIT locks its own rows if it has a clause of its own or inherits SKIP LOCKED. Its LIMIT then counts
-   the rows that it could lock.
+1. A query locks the table rows behind its result rows. LIMIT and OFFSET count only the rows that it has locked.
+2. A clause also applies to the views and subqueries in FROM. They inherit it and leave their locks to the outer query,
+   so only the rows that it returns are locked.
+3. A subquery with LIMIT locks its own rows.
 
 DISTRIBUTED tables are rejected, because their unchanged rows would be sent to other nodes. As in PostgreSQL, so are
 grouped queries and the nullable side of an outer join.
@@ -12,11 +11,9 @@ grouped queries and the nullable side of an outer join.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.ir.expressions import Column
 from exdbsql.engine.query.ir.plan import (
     LOCK_STRENGTHS,
     CteScan,
@@ -25,22 +22,18 @@ from exdbsql.engine.query.ir.plan import (
     Join,
     Limit,
     LimitWithTies,
-    OutputColumn,
     Plan,
     ProjectSet,
     RowLock,
     Scan,
-    output_columns,
     walk,
 )
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT
 
 _OPTIONS: Final = ("", "SKIP LOCKED", "NOWAIT")
 _LOCKED: Final = "locked tables"
@@ -63,19 +56,17 @@ class Clause(NamedTuple):
 
 @dataclass(slots=True)
 class InheritedClause:
-    """The clause that a view or subquery inherits. Binding its query sets the attributes from `hidden` on.
+    """The clause that a view or subquery inherits. Binding its query sets `locks` and `has_tables`.
 
     Attributes:
         clause: the clause.
         in_view: the clause has reached this query through a view.
-        hidden: how many columns at the end of the plan are not part of the query's result.
-        locks: what the outer query must lock, with positions in the plan's columns.
+        locks: what the outer query must lock.
         has_tables: the clause applies to a table.
     """
 
     clause: Clause
     in_view: bool
-    hidden: int = 0
     locks: tuple[RowLock, ...] = ()
     has_tables: bool = False
 
@@ -84,12 +75,6 @@ def locked_tables(context: StatementContext) -> list[Table]:
     """The tables in which the statement locks rows."""
     tables: list[Table] = context.made.setdefault(_LOCKED, [])
     return tables
-
-
-def result_columns(plan: Plan, inherited: InheritedClause | None) -> tuple[OutputColumn, ...]:
-    """The columns of a query, without those that it has for an inherited clause."""
-    columns = output_columns(plan)
-    return columns if inherited is None else columns[: len(columns) - inherited.hidden]
 
 
 def check_not_locked(node: syntax.Query, inherited: InheritedClause | None) -> None:
@@ -113,7 +98,7 @@ class Locking:
         self._scope = scope
         self._inherited = inherited
         self._own = node.locks
-        self._below: dict[int, tuple[InheritedClause, tuple[OutputColumn, ...]]] = {}
+        self._below: dict[int, InheritedClause] = {}
 
     def for_query(self, alias: str, *, is_view: bool) -> InheritedClause | None:
         """The clause that a view or subquery in FROM inherits. Call `add_query` once it is bound."""
@@ -122,9 +107,9 @@ class Locking:
             return None
         return InheritedClause(clause, is_view or (self._inherited is not None and self._inherited.in_view))
 
-    def add_query(self, rel: int, plan: Plan, inherited: InheritedClause) -> None:
-        """Note the plan of a view or subquery that has inherited a clause."""
-        self._below[rel] = inherited, output_columns(plan)
+    def add_query(self, rel: int, inherited: InheritedClause) -> None:
+        """Note a view or subquery that has inherited a clause."""
+        self._below[rel] = inherited
 
     def check(self, *, has_aggregates: bool, has_windows: bool, has_sets: bool) -> None:
         """Reject a locking query whose result rows are not table rows."""
@@ -143,8 +128,8 @@ class Locking:
         if reasons:
             raise NotSupportedError(f"{clause} is not allowed with {reasons[0]}")
 
-    def bind(self, plan: Plan, outputs: list[Output]) -> tuple[RowLock, ...]:
-        """The locks of the query whose input is `plan`. Appends their key columns to `outputs`."""
+    def bind(self, plan: Plan) -> tuple[RowLock, ...]:
+        """The locks of the query whose input is `plan`."""
         self._check_names(plan)
         locks: list[RowLock] = []
         for source in self._scope.relations:
@@ -153,25 +138,26 @@ class Locking:
                 continue
             if source.table is not None:
                 self._use(source, clause)
-                locks.append(self._table_lock(source, source.table, clause, outputs))
+                locks.append(self._table_lock(source, source.table, clause))
             elif source.rel in self._below:
-                below, columns = self._below[source.rel]
+                below = self._below[source.rel]
                 if below.has_tables:
                     self._use(source, clause)
-                for lock in below.locks:
-                    key = [Column(columns[at].type, False, source.rel, at, columns[at].name) for at in lock.key]
-                    locks.append(replace(lock, key=self._hidden(key, outputs)))
+                locks += below.locks
         return tuple(locks)
 
-    def passes_up(self, plan: Plan, locks: tuple[RowLock, ...], hidden: int) -> bool:
-        """Leave the locks to the outer query if possible. `plan` must then keep its `hidden` columns."""
-        inherited = self._inherited
-        if inherited is None or not locks:
-            return False
-        if _has_limit(plan) and (self._own or any(lock.skips for lock in locks)):
-            return False
-        inherited.locks, inherited.hidden = locks, hidden
-        return True
+    def applied(self, plan: Plan, locks: tuple[RowLock, ...]) -> Plan:
+        """Lock the result rows of a plan and those that OFFSET skips, or leave the locks to the outer query."""
+        if isinstance(plan, LimitWithTies):
+            if any(lock.skips for lock in locks):
+                raise NotSupportedError("SKIP LOCKED and WITH TIES options cannot be used together")
+            return replace(plan, child=Limit(plan.child, None, None, locks))
+        if isinstance(plan, Limit) and (plan.limit is not None or self._inherited is None):
+            return replace(plan, locks=locks)
+        if self._inherited is None:
+            return Limit(plan, None, None, locks)
+        self._inherited.locks = locks
+        return plan
 
     def _clause(self, alias: str) -> Clause | None:
         """The combination of the clauses that apply to a relation."""
@@ -202,7 +188,7 @@ class Locking:
         if self._inherited is not None:
             self._inherited.has_tables = True
 
-    def _table_lock(self, source: Source, table: Table, clause: Clause, outputs: list[Output]) -> RowLock:
+    def _table_lock(self, source: Source, table: Table, clause: Clause) -> RowLock:
         context = self._scope.context
         if table.kind is TableKind.DISTRIBUTED:
             raise NotSupportedError(f'{clause} of the DISTRIBUTED table "{table.name}" is not supported')
@@ -211,16 +197,7 @@ class Locking:
             raise context.error(None, message, sqlstate.WRONG_OBJECT_TYPE)
         context.require(table, "UPDATE")
         locked_tables(context).append(table)
-        if table.primary_key is None:
-            key = [Column(BIGINT, False, source.rel, len(table.columns), "row id")]
-        else:
-            key = [source.implicit_column(table.column_names.index(name)) for name in table.primary_key.columns]
-        return RowLock(table.name, self._hidden(key, outputs), *clause)
-
-    def _hidden(self, key: Iterable[Column], outputs: list[Output]) -> tuple[int, ...]:
-        first = len(outputs)
-        outputs += [Output(column.name, column, self._node, hidden=True) for column in key]
-        return tuple(range(first, len(outputs)))
+        return RowLock(table.name, source.rel, *clause)
 
 
 def _kind_of(source: Source, plan: Plan) -> str:
@@ -232,15 +209,11 @@ def _kind_of(source: Source, plan: Plan) -> str:
     return "a system relation"
 
 
-def _has_limit(plan: Plan) -> bool:
-    return isinstance(plan, (Limit, LimitWithTies)) and plan.limit is not None
-
-
 def with_row_ids(plan: Plan, locks: tuple[RowLock, ...], context: StatementContext) -> Plan:
     """Make the scans of locked tables without a primary key return their row ids."""
     match plan:
         case Scan(table=name, keyed=False) if (
-            any(lock.table == name for lock in locks) and not context.tables[name].primary_key
+            any(lock.rel == plan.rel for lock in locks) and not context.tables[name].primary_key
         ):
             return replace(plan, width=plan.width + 1, keyed=True)
         case Filter() | ProjectSet():
@@ -248,15 +221,3 @@ def with_row_ids(plan: Plan, locks: tuple[RowLock, ...], context: StatementConte
         case Join(left=left, right=right):
             return replace(plan, left=with_row_ids(left, locks, context), right=with_row_ids(right, locks, context))
     return plan
-
-
-def with_locks(plan: Plan, locks: tuple[RowLock, ...]) -> Plan:
-    """Lock the result rows of a plan, and those that OFFSET skips. With SKIP LOCKED, only locked rows count."""
-    skips = any(lock.skips for lock in locks)
-    if skips and isinstance(plan, LimitWithTies):
-        raise NotSupportedError("SKIP LOCKED and WITH TIES options cannot be used together")
-    if isinstance(plan, LimitWithTies):
-        return replace(plan, child=Limit(plan.child, None, None, locks))
-    if isinstance(plan, Limit) and (skips or plan.offset is not None):
-        return replace(plan, locks=locks)
-    return Limit(plan, None, None, locks)

@@ -1,7 +1,7 @@
 """Binds SELECT.
 
 The plan has the logical order of the clauses: FROM, WHERE, GROUP BY and aggregates, HAVING, windows, set-returning
-functions, the select list, DISTINCT, ORDER BY, LIMIT and row locks. `late_outputs` describes an exception.
+functions, the select list, DISTINCT, ORDER BY, row locks and LIMIT. `late_outputs` describes an exception.
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ class SelectBinder:
             plan = self._grouped(plan, keys, outputs, having, windows)
         if windows.calls:
             plan = Window(windows.rel, plan, tuple(windows.calls))
-        locks = () if locking is None else locking.bind(plan, outputs)
+        locks = () if locking is None else locking.bind(plan)
         if locks:
             plan = locking_clauses.with_row_ids(plan, locks, context)
         context.pin_literals = self._pins_outside  # No other expression is compared with the limits.
@@ -100,10 +100,8 @@ class SelectBinder:
         self._check_distinct(visible, len(outputs), order, distinct_on)
         plan = self._sorted(plan, outputs, order, distinct_on, sets, Limits() if locks else limits)
         plan = limits.applied(plan, order)
-        if locking is not None and locking.passes_up(plan, locks, len(outputs) - visible):
-            return plan
-        if locks:
-            plan = locking_clauses.with_locks(plan, locks)
+        if locking is not None and locks:
+            plan = locking.applied(plan, locks)
         return Cut(plan, visible) if len(outputs) > visible else plan
 
     def _grouped(

@@ -1,0 +1,110 @@
+"""Generates the locking clauses of queries, and the traces that `runtime.row_locks` needs for a recheck."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.recheck import recheck
+from exdbsql.engine.query.ir.plan import (
+    Cut,
+    Derived,
+    Limit,
+    Plan,
+    Project,
+    Scan,
+    Sort,
+    With,
+    output_columns,
+    provided_rels,
+    walk,
+)
+from exdbsql.engine.query.runtime.ordering import sorted_on_demand
+from exdbsql.engine.query.runtime.row_locks import LockedTable, QueryLocks, recomputed
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.codegen.rows import RowsCompiler
+
+
+class LockCompiler:
+    """Compiles the locking clauses of one module."""
+
+    def __init__(self, module: Module, rows: RowsCompiler) -> None:
+        self.module = module
+        self.rows = rows
+        self._traced: dict[int, dict[int, Plan]] = {}
+        """For the nodes between a lock and its tables, by identity: their inputs that can change, by relation."""
+
+    def is_traced(self, plan: Plan) -> bool:
+        """Whether the rows of a node end with a trace."""
+        return id(plan) in self._traced
+
+    def locked_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
+        """Source of the rows of a Limit with locks: an iterator if it is pipelined, or else a list."""
+        module = self.module
+        tables = [LockedTable(one, module.database.table(one.table), self._path(plan, one.rel)) for one in plan.locks]
+        stop = frame.assign("stop", stop)
+        source = self._candidates(plan, stop, frame)
+        if plan is module.pipelined.fetched:
+            wanted = f"min(txn.statement_start.demand + ({offset} or 0), {stop} or {2**62}) - count"
+        else:
+            wanted = "1" if plan in module.pipelined else f"{stop} and {stop} - count"
+        locks = f"{module.bind('QueryLocks', QueryLocks)}(txn, {module.reader}, {module.bind('locked', tables)})"
+        rows = f"islice({locks}.rows({source}, {len(output_columns(plan))}, lambda count: {wanted}), {offset}, {stop})"
+        return rows if plan in module.pipelined else f"list({rows})"
+
+    def _candidates(self, plan: Limit, stop: str, frame: Frame) -> str:
+        """Source of the rows to lock. More than `stop` are read if some are skipped or fail their recheck."""
+        sort = plan.child if isinstance(plan.child, Sort) else None
+        source = plan.child if sort is None else sort.child
+        if isinstance(source, Project) and (sort is None or sort.presorted):
+            if plan.limit is not None:
+                self.rows.streams.scans.expect_first(source.child, stop)
+            rows = self.rows.generator(source, frame)
+        else:
+            rows = self.rows.iterators.iterator(source, frame)
+        if sort is None:
+            return rows
+        in_order = self.module.bind("sorted_on_demand", sorted_on_demand)
+        return f"{in_order}({rows}, {stop}, {self.rows.sort_keys(sort)}, {sort.presorted})"
+
+    def _path(self, limit: Limit, rel: int) -> tuple[int, ...]:
+        """Trace the nodes between a lock and the scan of a relation, and return `LockedTable.path`."""
+        plan, path = limit.child, []
+        while not isinstance(plan, Scan):
+            inputs = self._traced.setdefault(id(plan), {})
+            if isinstance(plan, Project):
+                rels = sorted(provided_rels(plan.child))
+                source = next(one for one in _relations(plan.child) if one.rel in rels and _reads(one, rel))
+                inputs[source.rel] = source
+                path.append(rels.index(source.rel))
+                plan = source.plan if isinstance(source, Derived) else source
+            else:
+                assert isinstance(plan, (With, Sort, Cut, Limit))
+                plan = plan.body if isinstance(plan, With) else plan.child
+        return tuple(path)
+
+    def traced_row(self, plan: Project, frame: Frame) -> str:
+        """Source of an output row with its trace. The projection's input is already compiled."""
+        module, streams = self.module, self.rows.streams
+        name, inputs, body = module.name("recheck"), streams.pattern(plan.child, frame), frame.child(list(frame.env))
+        for rel, source in self._traced[id(plan)].items():
+            row = frame.env[rel]
+            if isinstance(source, Scan):
+                body.add(f"{row} = newer.get({rel}, {row})")
+            else:
+                body.add(f"{row} = {module.bind('recomputed', recomputed)}({row}, newer)")
+                body.lines += [f"if {row} is None:", "    return None"]
+        test = recheck(streams, plan.child, body)
+        outputs = "".join(f"{streams.expressions(frame).value(expr)}, " for expr in plan.exprs)
+        traced = f"({outputs}({inputs}, {name}),)"
+        frame.define(name, ["newer", inputs], body, f"{traced} if {test} else None")
+        return traced
+
+
+def _relations(plan: Plan) -> list[Scan | Derived]:
+    return [node for node in walk(plan) if isinstance(node, (Scan, Derived))]
+
+
+def _reads(plan: Plan, rel: int) -> bool:
+    return any(one.rel == rel for one in _relations(plan))
