@@ -18,6 +18,7 @@ from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, Variables
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import Error, OperationalError, ProgrammingError
@@ -54,6 +55,8 @@ class _Evaluation:
 
     def count_step(self) -> None:
         """Raise 54000 after `MAX_STEPS` calls."""
+        if preempted:
+            give_way()
         self.steps += 1
         if self.steps > MAX_STEPS:
             message = f"a function in an index may take at most {MAX_STEPS} loop iterations and calls"

@@ -16,6 +16,7 @@ from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import exclusions
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.table import IndexColumn
@@ -200,6 +201,8 @@ def check_index(overlay: Overlay, index: Index, keys: list[Key], snapshot: int) 
         if holds and store.changed_at <= snapshot:  # and no newer ones: asked after the look, as every reader does
             return
     for (key, _), value in zip(written, values, strict=True):
+        if preempted:
+            give_way()
         if not index.is_null(value) and _seen_elsewhere(overlay, index, value, key, snapshot):
             raise unique_violation(store, index, value)
 
@@ -254,6 +257,8 @@ def index_violation(store: TableStore, index: Index, writes: Mapping[Key, Row | 
             return None
     claimed: dict[Any, Key] = {}
     for key, row in writes.items():
+        if preempted:
+            give_way()
         if row is not None:
             value = index.verify(row)
             if not index.unique or index.is_null(value):

@@ -129,6 +129,8 @@ def in_batches(lock: Callable[[list[T]], list[T]], items: Iterable[T], grows: bo
     """
     rest, count = iter(items), 0
     while batch := list(islice(rest, 1 + count // _SINGLE_ROWS if grows else 1)):
+        if preempted:
+            give_way()
         count += len(batch)
         yield from lock(batch)
 

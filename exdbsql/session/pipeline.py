@@ -104,7 +104,8 @@ class Pipeline:
                 finally:
                     running.thread = running.at_rest
         finally:
-            running.started = outer
+            if not outer:
+                running.started = 0.0
 
     def _plan_or_run_utility(self, sql: str, parameters: Parameters) -> PlannedStatement | Answer:
         """Return the plan of a text, or run a statement that has no plan."""

@@ -11,6 +11,7 @@ import re
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values import interval_units as units
@@ -73,6 +74,8 @@ def parse_interval(text: str, *, unit: units.Unit = units.SECOND, in_minutes: bo
 def _split(text: str) -> list[tuple[str, str]]:
     fields, position = [], 0
     while position < len(text):
+        if preempted:
+            give_way()
         found = _FIELD.match(text, position)
         if found is None or found.lastgroup is None:
             raise _Unreadable

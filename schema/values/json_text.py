@@ -69,7 +69,7 @@ _FEW_MEMBERS: Final = 12
 
 def write_members(keys: Collection[str], nodes: Collection[Any]) -> str:
     """Like `write`, for the keys and members of an object. Setting up the encoder takes longer than a few scalars."""
-    if len(nodes) <= _FEW_MEMBERS and _SCALARS.issuperset(map(type, yielding(nodes))):
+    if len(nodes) <= _FEW_MEMBERS and _SCALARS.issuperset(map(type, nodes)):
         try:
             parts = [f"{_quoted(key)}: {_SCALAR_WRITERS[type(node)](node)}" for key, node in zip(keys, nodes)]  # noqa: B905
         except ValueError:  # an int of very many digits
@@ -107,6 +107,8 @@ def _refuse_constant(word: str) -> NoReturn:
 
 
 def number_of(text: str) -> int | Decimal:
+    if preempted:
+        give_way()
     number = parse_json_number(text)
     exponent = number.as_tuple().exponent
     if isinstance(exponent, int) and exponent > 0 and number.adjusted() < _MAX_PLAIN_DIGITS:

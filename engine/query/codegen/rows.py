@@ -72,7 +72,7 @@ class RowsCompiler:
             case Distinct(on=None, child=Project(exprs=(only,)) as project):
                 return self._distinct_values(project, only, frame)
             case Distinct(on=None):
-                return f"list(dict.fromkeys({self.rows(plan.child, frame)}))"
+                return f"list(dict.fromkeys(yielding({self.rows(plan.child, frame)})))"
             case Distinct():
                 assert plan.on is not None
                 return f"distinct_on({self.rows(plan.child, frame)}, itemgetter({', '.join(map(str, plan.on))}))"
@@ -278,7 +278,7 @@ class RowsCompiler:
         if plan.op == "UNION":
             parts = [self._listed(part, frame) for part in united(plan)]
             every = f"[{', '.join('*' + part for part in parts)}]"
-            return every if plan.every else f"list(dict.fromkeys({every}))"
+            return every if plan.every else f"list(dict.fromkeys(yielding({every})))"
         left, right = self._listed(plan.left, frame), self.rows(plan.right, frame)
         function = {"INTERSECT": "intersect", "EXCEPT": "except_"}[plan.op]
         return f"{function}({left}, {right}, {plan.every})"

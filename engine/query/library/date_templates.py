@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import yielding
 
 Piece: TypeAlias = tuple[str, str, bool, str]
 """The kind (``field`` or ``text``), the text, whether the field has no padding, and its ordinal suffix."""
@@ -44,7 +45,7 @@ def template_pieces(template: str) -> tuple[Piece, ...]:
 @text_cache(256)
 def _pieces(template: str) -> tuple[Piece, ...]:
     pieces: list[Piece] = []
-    for found in _PIECE.finditer(template):
+    for found in yielding(_PIECE.finditer(template)):
         if field := found["field"]:
             modifier = (found["modifier"] or "").upper()
             fill = modifier == "FM" or (modifier == "TM" and field.upper() in _NAMES)

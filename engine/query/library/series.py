@@ -8,7 +8,7 @@ from decimal import Decimal
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
@@ -31,12 +31,12 @@ def series_of_numbers(start: int, stop: int, step: int = 1) -> list[tuple[int]]:
 
 def series_of_numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> list[tuple[Decimal]]:
     """All rows of a series of numerics."""
-    return [row for row in _numerics(start, stop, step) if not preempted or give_way()]
+    return list(_numerics(start, stop, step))
 
 
 def series_of_timestamps(start: datetime, stop: datetime, step: Interval) -> list[tuple[datetime]]:
     """All rows of a series of timestamps."""
-    return [row for row in _moments(start, stop, step) if not preempted or give_way()]
+    return list(_moments(start, stop, step))
 
 
 def _ascends(step: int | Decimal) -> bool:
@@ -50,7 +50,7 @@ def _range(start: int, stop: int, step: int) -> range:
 
 
 def _integers(start: int, stop: int, step: int = 1) -> Iterator[tuple[int]]:
-    return zip(_range(start, stop, step))
+    return iter(yielding(zip(_range(start, stop, step))))
 
 
 def _numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> Iterator[tuple[Decimal]]:
@@ -59,6 +59,8 @@ def _numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> Iter
             raise DataError(f"{name} cannot be NaN or infinity", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
     value, ascends = Decimal(start), _ascends(step)
     while value <= stop if ascends else value >= stop:
+        if preempted:
+            give_way()
         yield (value,)
         value += step
 
@@ -66,6 +68,8 @@ def _numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> Iter
 def _moments(value: datetime, stop: datetime, step: Interval) -> Iterator[tuple[datetime]]:
     ascends = _ascends(step.span)
     while value <= stop if ascends else value >= stop:
+        if preempted:
+            give_way()
         yield (value,)
         value = add_interval(value, step)
 

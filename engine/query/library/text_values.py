@@ -44,6 +44,8 @@ def format_text(template: str | None, *values: Any) -> str | None:
 
     def piece(found: re.Match[str]) -> str:
         nonlocal total
+        if preempted:
+            give_way()
         position, minus, width, width_position, kind = found.groups()
         if found.group() == "%%":
             return "%"

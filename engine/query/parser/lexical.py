@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.functions.relative_dates import is_relative
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NUMERIC, SqlType
@@ -77,7 +78,7 @@ def lift_literals(text: str) -> Lifted:
 def _lifted(pieces: Iterable[tuple[str, str, str]]) -> Lifted | None:
     shape: list[str] = []
     values: list[Any] = []
-    for gap, literal, other in pieces:
+    for gap, literal, other in yielding(pieces):
         if len(literal) < 10 and literal.isdigit():
             shape += gap, INTEGER_MARK
             values.append(int(literal))

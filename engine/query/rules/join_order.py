@@ -24,6 +24,7 @@ from exdbsql.engine.query.rules.equal_columns import Condition, with_implied
 from exdbsql.engine.query.rules.estimates import covers_unique_key, estimate, scans_by_rel, share_of
 from exdbsql.engine.query.rules.index_searches import is_searchable
 from exdbsql.engine.query.rules.pushdown import push
+from exdbsql.schema.base.preemption import give_way, preempted
 
 MOST_WEIGHED: Final = 8
 
@@ -297,6 +298,8 @@ def _greedy(parts: list[_Part], links: _Links) -> Plan:
 
 def _grown(tree: _Part, remaining: list[_Part], links: _Links) -> _Part:
     while remaining:
+        if preempted:
+            give_way()
         connected = [p for p in remaining if links.between(tree.rels, p.rels)]
         chosen, rows = None, 0.0
         for part in connected or remaining[:1]:

@@ -22,7 +22,7 @@ from exdbsql.engine.query.runtime import (
     windows,
 )
 from exdbsql.engine.query.runtime.real_sums import sum_real
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.types.sql_types import GUARD_NAMES
 
 ALL_NAMES: Final[dict[str, object]] = {
@@ -33,6 +33,7 @@ ALL_NAMES: Final[dict[str, object]] = {
     **datetimes.NAMES,
     "give_way": give_way,
     "preempted": preempted,
+    "yielding": yielding,
     "sum_real": sum_real,
     **aggregation.NAMES,
     **relations.NAMES,

@@ -252,7 +252,13 @@ def split_part(text: str, delimiter: str, n: int) -> str:
 
 def initcap(text: str) -> str:
     """The first letter of each word in upper case, the others in lower case."""
-    return re.sub(r"[^\W_]+", lambda m: upper_case(m[0][0]) + lower_case(m[0][1:]), text)
+    return re.sub(r"[^\W_]+", _capitalized, text)
+
+
+def _capitalized(word: re.Match[str]) -> str:
+    if preempted:
+        give_way()
+    return upper_case(word[0][0]) + lower_case(word[0][1:])
 
 
 def _field(text: str, delimiter: str, index: int) -> str:

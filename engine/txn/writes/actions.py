@@ -16,6 +16,7 @@ from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
 from exdbsql.engine.txn.waivers import is_enforced, waive
 from exdbsql.engine.txn.writes.references import Child, Gone, check_children, check_parents, locked_children
 from exdbsql.schema.base.lock_modes import KEY_SHARE, REPLACED, UPDATED
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.table import ReferentialAction
 
@@ -34,6 +35,8 @@ def run_after(statement: "Statement", events: Events, store: TableStore) -> None
     outgoing = () if triggers.event == "DELETE" else links.outgoing.get(store, ())
     is_observed = triggers.has_early or (incoming and any(statement.has_triggers(one.child) for one in incoming))
     for part in [[row] for row in rows] if is_observed and _may_go_singly(incoming, rows) else [rows]:
+        if preempted:
+            give_way()
         if triggers.has_early:
             fire(txn, events, _only(events, part, early=True))
         for reference in incoming:
@@ -147,6 +150,8 @@ def _change_children(
         accepted = txn.row_rules(store).accepted
         if triggers.before_row or triggers.before_statement or txn.row_rules(store).checks_use_session:
             for (_, key, old), new in zip(children, rows, strict=True):
+                if preempted:
+                    give_way()
                 if (row := statement.before_row(triggers, store, key, old, new)) is not None:
                     statement.write_row(triggers, store, key, old, None if removes else accepted(row, txn))
         else:
@@ -171,6 +176,8 @@ def _new_rows(
     positions = store.definition.column_positions(columns)
     defaults = txn.row_rules(store).defaults(txn) if children and action is ReferentialAction.SET_DEFAULT else None
     for value, _, row in children:
+        if preempted:
+            give_way()
         new, parent_row = list(row), gone[value]
         for at in positions:
             if action is ReferentialAction.CASCADE:

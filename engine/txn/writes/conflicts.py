@@ -13,6 +13,7 @@ from exdbsql.engine.txn.row_locks import catch_up, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import newer_holders
 from exdbsql.schema.base.lock_modes import REPLACED
+from exdbsql.schema.base.preemption import give_way, preempted
 
 _LARGEST_BATCH: Final = 1024
 
@@ -48,6 +49,8 @@ def lock_proposed(
     """
     done, size = 0, _LARGEST_BATCH
     while done < len(rows):
+        if preempted:
+            give_way()
         batch = rows[done : done + size]
         if not txn.is_shared(store) or _try_lock(txn, store, arbiters, batch, mode):
             yield from batch
@@ -58,7 +61,7 @@ def lock_proposed(
 
 def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row], mode: int) -> bool:
     """Return False if a lock is busy, or if the snapshot had to move so that the search must be repeated."""
-    found = [find_conflict(txn, store, arbiters, row)[0] for row in rows]
+    found = [find_conflict(txn, store, arbiters, row)[0] for row in rows if not preempted or give_way()]
     existing = [key for key in found if key is not None]
     new = [row for row, key in zip(rows, found, strict=True) if key is None]
     keys = [] if store.key_of is None else [key for key in map(store.key_of, new) if txn.get(store, key) is None]

@@ -17,6 +17,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import KEY_SHARE
+from exdbsql.schema.base.preemption import give_way, preempted
 
 Gone = dict[Value, Row | None]
 """Each referenced value that a change has removed, with the new version of its row, or None after a deletion."""
@@ -29,6 +30,8 @@ def check_parents(txn: Transaction, reference: Reference, rows: Iterable[Row], *
     found: dict[Key, Value] = {}
     values = dict.fromkeys(map(reference.child_value, rows))
     for value in values:
+        if preempted:
+            give_way()
         if reference.is_null(value):
             reference.check_match(value)
         elif (key := reference.parent_key_seen(txn, value)) is not None:
@@ -72,6 +75,8 @@ def locked_children(txn: Transaction, reference: Reference, gone: Gone, mode: in
         with txn._database.commit_lock:
             newest = reference.newest_children(gone)
         for value, key in newest:
+            if preempted:
+                give_way()
             if store.changed_since(key, txn.snapshot):
                 raise left_behind(reference, value, deleted=gone[value] is None)
     while True:
@@ -116,6 +121,8 @@ def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: 
     if not deferred:
         check_all(txn, [one for one in references if txn.deferral.is_deferred(one.key)])
         for store, key in keys:
+            if preempted:
+                give_way()
             overlay = txn.by_table.get(store)
             if overlay is not None and txn.deferral.is_deferred(key):
                 constraints.check_index(overlay, store.indexes[key.name], list(overlay.writes), txn.snapshot)

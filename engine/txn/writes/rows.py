@@ -31,6 +31,7 @@ from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import PROBE, REPLACED
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import Error, IntegrityError
 from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
 
@@ -60,6 +61,8 @@ def _await_free_keys(txn: Transaction, store: TableStore, keys: list[Key]) -> No
     assert store.primary is not None
     seen: set[Key] = set()
     for key in keys:
+        if preempted:
+            give_way()
         while key in seen or txn.get(store, key) is not None:
             if key in seen or not _has_changed(txn, store, [key]):
                 raise constraints.unique_violation(store, store.primary, key)
@@ -113,6 +116,8 @@ def verify_keys(txn: Transaction, store: TableStore, keys: Collection[Key]) -> N
     if store.changed_at > txn.snapshot:
         assert store.primary is not None
         for key in keys:
+            if preempted:
+                give_way()
             if store.changed_since(key, txn.snapshot):
                 if store.newest(key) is not None:
                     raise _lost_race(txn, constraints.unique_violation(store, store.primary, key))
@@ -125,6 +130,8 @@ def verify_values(txn: Transaction, store: TableStore, values: NewValues) -> Non
     """Like `verify_keys`, for unique values. A third transaction may be about to free such a value again."""
     for index, listed in values if store.changed_at > txn.snapshot else ():
         for value in listed:
+            if preempted:
+                give_way()
             if newer := newer_holders(txn, index, value):
                 txn.locker.lock([(rows_of(store), newer, PROBE)])
                 for other in newer_holders(txn, index, value).values():

@@ -21,6 +21,7 @@ from exdbsql.engine.txn.triggers.events import Events, RowEvent, Transition, app
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers, RelationTriggers
 from exdbsql.engine.txn.writes.actions import run_after
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.triggers import Event
 
@@ -251,6 +252,8 @@ class Statement:
         if self.fires_triggers:
             deferred.check_memory(txn, sum(len(events.rows) for events in self._queue))
         for events in self._queue:  # Actions append to it.
+            if preempted:
+                give_way()
             if events is self._open:
                 self._open = None
             if events.store is None:

@@ -222,7 +222,7 @@ class PlannedStatement:
                 if batch.equals_separate_runs(bound):
                     return batch.call(transaction, (bound,))
         count = 0
-        for row in rows:
+        for row in yielding(rows):
             try:
                 planned, values = self, self.bind(row)
             except NeedsTypedPlan:

@@ -12,6 +12,7 @@ from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.recursion import in_new_segment
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.types.sql_types import SqlType
@@ -78,6 +79,8 @@ class CallStack:
 
     def run(self, activation: Activation, function: Callable[..., Any], txn: Transaction, inputs: Sequence[Any]) -> Any:
         """Call the function of a routine."""
+        if preempted:
+            give_way()
         caller = activation.caller = self.top
         depth = activation.depth = caller.depth + 1
         start, pinned = txn.statement_start, None
