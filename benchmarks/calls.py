@@ -1,7 +1,7 @@
 """Counts the Python calls that a node makes for a prepared pgbench TPC-B transaction.
 
-The counts hardly depend on the machine's load. A resumed generator counts as a call, and a function written in C does
-not. The calls of an idle node, such as its timers, are subtracted.
+A resumed generator counts as a call, and a function written in C does not. The calls of an idle node are subtracted.
+The counts of one node hardly depend on the machine's load. Several nodes send more periodic messages in a slower run.
 """
 
 import argparse

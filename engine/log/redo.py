@@ -66,9 +66,8 @@ class Redo:
 
     def keeps(self, store: "TableStore") -> bool:
         """Whether changes of this table are written here."""
-        if store.definition.is_temporary:
-            return False
-        return store.kind is not TableKind.REPLICATED or not self._database.in_cluster
+        is_in_cluster_log = store.kind is TableKind.REPLICATED and self._database.in_cluster
+        return not (is_in_cluster_log or store.definition.is_temporary)
 
     def _write(self, record: list[Any]) -> None:
         self._append(pack(record))
