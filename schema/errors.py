@@ -157,8 +157,6 @@ class IntegrityError(DatabaseError):
     """A constraint was violated. The error names the constraint and the key."""
 
     default_sqlstate = "23000"
-    _taken: tuple[object] | None = None
-    """For lock waits: the indexed value of the row that causes the violation."""
 
     def __init__(
         self,

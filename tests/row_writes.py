@@ -10,7 +10,7 @@ class OpenStatement:
         self.txn, self.start, self.statement = txn, txn.savepoint(), Statement(txn)
 
     def insert(self, store, row):
-        return self.insert_many(store, [row])[0]
+        return next(iter(self.insert_many(store, [row])))
 
     def insert_many(self, store, rows):
         return self.statement.insert(NO_TRIGGERS["INSERT"], store, rows)
@@ -19,10 +19,12 @@ class OpenStatement:
         self.update_many(store, {key: row})
 
     def update_many(self, store, rows):
-        self.statement.change(NO_TRIGGERS["UPDATE"], store, rows, Reads.get_each(self.txn, store, [*rows]))
+        self.statement.change(
+            NO_TRIGGERS["UPDATE"], store, rows, {key: Reads.get(self.txn, store, key) for key in rows}
+        )
 
     def delete(self, store, key):
-        self.statement.change(NO_TRIGGERS["DELETE"], store, {key: None}, [Reads.get(self.txn, store, key)])
+        self.statement.change(NO_TRIGGERS["DELETE"], store, {key: None}, {key: Reads.get(self.txn, store, key)})
 
     def end_statement(self):
         """Run the checks. An error undoes the statement."""

@@ -7,7 +7,7 @@ node could repeat an id only if its previous incarnation averaged more than 4,09
 
 import time
 from collections.abc import Iterable
-from itertools import chain, count, islice
+from itertools import chain, count
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -23,10 +23,6 @@ class RowIds:
 
     def __init__(self) -> None:
         self.unused = count(1)
-
-    def take(self, number: int) -> int:
-        """Allocate `number` consecutive ids, at least one, and return the first."""
-        return next(islice(self.unused, number - 1, None)) - number + 1
 
     def _skip_to(self, first: int) -> None:
         """No concurrent allocation can reach `first`: either no session is open, or it is far ahead."""

@@ -9,7 +9,7 @@ from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.query.codegen.change_steps import has_final_steps, has_one_row
+from exdbsql.engine.query.codegen.change_steps import final_checks, has_one_row, queues_events
 from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.ir.expressions import Column, Expr, Param, ParamList
 from exdbsql.engine.query.ir.plan import Join, ParamRows, Plan, PointAccess, Project, Scan, Values, rewrite, walk
@@ -56,7 +56,7 @@ def compile_batch(bound: BoundStatement, width: int, catalog: Catalog) -> Batch 
             rewritten = replace(insert, source=Project(given, rewrite(values, _as_column), columns, len(columns)))
         case (Update() | Delete()) as by_key, Scan(access=PointAccess(key=key)) as scan:
             slots = [part.slot for part in key if isinstance(part, Param)]
-            if len(slots) < len(key) or has_final_steps(change, catalog):
+            if len(slots) < len(key) or queues_events(change, catalog) or "check_keys" in final_checks(change, catalog):
                 return None
             rewritten = replace(by_key, source=Join("inner", given, rewrite(scan, _as_column), ()))
             if isinstance(rewritten, Update):

@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import exclusions
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.table import IndexColumn
@@ -55,28 +55,31 @@ def _value_text(value: Any) -> str:
 
 def unique_violation(store: TableStore, index: Index, value: Any) -> IntegrityError:
     """Two rows would share `value` in `index`."""
-    error = IntegrityError(
+    return IntegrityError(
         f'duplicate key value violates unique constraint "{index.name}"',
         sqlstate=UNIQUE_VIOLATION,
         detail=f"Key {index_value_text(index, value)} already exists.",
         table=store.name,
         constraint=index.name,
     )
-    error._taken = (value,)
-    return error
 
 
 def exclusion_violation(index: Index, value: Any, other: Any) -> IntegrityError:
     """A row with `value` would conflict with a row that has `other`."""
-    error = IntegrityError(
+    return IntegrityError(
         f'conflicting key value violates exclusion constraint "{index.name}"',
         sqlstate=EXCLUSION_VIOLATION,
         detail=f"Key {index_value_text(index, value)} conflicts with existing key {index_value_text(index, other)}.",
         table=index.store.name,
         constraint=index.name,
     )
-    error._taken = (other,)
-    return error
+
+
+def violation(index: Index, value: Any, other: Any) -> IntegrityError:
+    """The error of a unique index or an exclusion constraint, for a new value and the one that excludes it."""
+    if isinstance(index, ExclusionIndex):
+        return exclusion_violation(index, value, other)
+    return unique_violation(index.store, index, value)
 
 
 def was_looked_for(violation: IntegrityError, arbiters: Iterable[tuple[str, tuple[str, ...]]]) -> bool:
@@ -187,24 +190,27 @@ def check_statement(overlay: Overlay, keys: list[Key], snapshot: int, deferred: 
 
 def check_index(overlay: Overlay, index: Index, keys: list[Key], snapshot: int) -> None:
     """As `check_statement`, for one index."""
-    store = overlay.store
-    written = [(key, row) for key in keys if (row := overlay.writes.get(key)) is not None]
-    values = [index.verify(row) for _, row in written]
+    values = {key: index.verify(row) for key in yielding(keys) if (row := overlay.writes.get(key)) is not None}
+    if (clash := seen_clash(overlay, index, values, snapshot)) is not None:
+        raise violation(index, *clash)
+
+
+def seen_clash(overlay: Overlay, index: Index, values: dict[Key, Any], snapshot: int) -> tuple[Any, Any] | None:
+    """The first of the values of own rows that another visible row excludes, with the value of that row."""
     if not index.unique:
-        if isinstance(index, ExclusionIndex):
-            by_key = {key: value for (key, _), value in zip(written, values, strict=True)}
-            if (clash := exclusions.statement_clash(index, overlay, by_key, snapshot)) is not None:
-                raise exclusion_violation(index, *clash)
-        return
-    if len(keys) == len(overlay.writes):  # no other own rows
-        holds = _are_new(index, values) or (len(written) == len(keys) and _are_kept(store, index, keys, values))
-        if holds and store.changed_at <= snapshot:  # and no newer ones: asked after the look, as every reader does
-            return
-    for (key, _), value in zip(written, values, strict=True):
+        return (
+            exclusions.statement_clash(index, overlay, values, snapshot) if isinstance(index, ExclusionIndex) else None
+        )
+    are_new = not overlay.store.may_contain(index, values.values(), snapshot)
+    if are_new and len({*values.values()}) == len(overlay.writes):
+        return None
+    for key, value in values.items():
         if preempted:
             give_way()
-        if not index.is_null(value) and _seen_elsewhere(overlay, index, value, key, snapshot):
-            raise unique_violation(store, index, value)
+        may_clash = not index.is_null(value) and (not are_new or len(overlay.own_keys(index, value, 2)) > 1)
+        if may_clash and _seen_elsewhere(overlay, index, value, key, snapshot):
+            return value, value
+    return None
 
 
 def _are_new(index: Index, values: list[Any]) -> bool:

@@ -14,7 +14,7 @@ from operator import attrgetter, itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.keys import has_null, value_reader
+from exdbsql.engine.mvcc.keys import value_reader
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import altered_table_conflict
@@ -94,7 +94,7 @@ class Reference:
 
     def is_null(self, value: Value) -> bool:
         """Whether the value contains NULL and so references no row. `check_match` handles MATCH FULL."""
-        return has_null(value, self.width)
+        return value is None if len(self.child_positions) == 1 else None in value
 
     def check_match(self, value: Value) -> None:
         """MATCH FULL: all columns are NULL or none; IntegrityError 23503 otherwise."""
@@ -117,7 +117,8 @@ class Reference:
     def parent_key_seen(self, reads: Reads, value: Value) -> Key | None:
         """The key of the referenced row that the transaction sees, or None."""
         _refuse_made_anew(self.parent, reads)
-        index, wanted = self.parents.index, self.parents.value(value)
+        index, reorder = self.parents.index, self.parents.reorder
+        wanted = value if reorder is None else reorder(value)
         if index.is_primary:
             return None if reads.get(self.parent, wanted) is None else wanted
         return next((key for key, _ in reads.seek_items(index, wanted)), None)

@@ -49,7 +49,7 @@ def row_changes(txn: Transaction, store: TableStore, keys: Iterable[Key]) -> lis
     return [(key, store.get(key, snapshot), writes[key]) for key in keys]
 
 
-def replaced_keys(store: TableStore, changes: list[RowChange]) -> list[Key]:
+def _replaced_keys(store: TableStore, changes: list[RowChange]) -> list[Key]:
     """The committed rows that are deleted, or in which a unique column changes."""
     columns = key_columns(store)
     return [
@@ -94,7 +94,7 @@ def commit_needs(txn: Transaction, store: TableStore, keys: Collection[Key]) -> 
     """The locks that the statements of an optimistic transaction would have taken for a table."""
     changes = row_changes(txn, store, keys)
     if txn.is_shared(store):
-        replaced = dict.fromkeys(replaced_keys(store, changes))
+        replaced = dict.fromkeys(_replaced_keys(store, changes))
         if store.key_of is not None:  # No other transaction knows a new row ID.
             replaced.update({key: None for key, old, _ in changes if old is None})
         yield rows_of(store), [key for key, old, _ in changes if old and key not in replaced], UPDATED

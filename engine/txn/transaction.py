@@ -312,7 +312,7 @@ class Transaction(Reads):
     @property
     def links(self) -> ForeignKeyGraph:
         """The foreign keys that it sees."""
-        return self.definitions.links
+        return self._database.links if self.is_plain else self.definitions.links
 
     def row_rules(self, store: TableStore) -> "RowFunctions":
         """Return the compiled row constraints and defaults of a table."""

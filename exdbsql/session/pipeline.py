@@ -213,7 +213,11 @@ class Pipeline:
             self._timer.note_wait()
         try:
             call = guard.in_callers_context if functions.functions or functions.aggregates else guard.in_own_context
-            planned, values = self._bind(call, planned, parameters)
+            try:
+                planned = planned.for_floats(parameters) if planned.with_floats else planned
+                values = planned.bind(parameters, call)
+            except NeedsTypedPlan:
+                planned, values = self._bind(call, planned, parameters)
             run, running.command = planned.run, planned.shape.kind
             if not (planned.writes or planned.is_short) and self.streams.is_enabled:
                 run = partial(self.streams.start, planned)
@@ -230,8 +234,6 @@ class Pipeline:
     def _bind(
         self, call: Callable[..., Any], planned: PlannedStatement, parameters: Parameters
     ) -> tuple[PlannedStatement, Any]:
-        if planned.with_floats:
-            planned = planned.for_floats(parameters)
         try:
             return planned, planned.bind(parameters, call)
         except NeedsTypedPlan:
@@ -276,7 +278,8 @@ class Pipeline:
                 locks.lost(block.transaction, conflict)
             raise
         finally:
-            locks.effects.clear()
+            if locks.effects:
+                locks.effects.clear()
 
     def _execute_again(
         self,

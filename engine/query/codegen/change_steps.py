@@ -1,14 +1,22 @@
 """Decides which steps the changes of a statement need, and whether rows may take a step together."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_column
 from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import CteScan, Plan, PointAccess, Scan, Values, walk
-from exdbsql.engine.query.ir.statements import BoundStatement, Change, CheckedRow, Delete, Insert, Merge, as_tuple
+from exdbsql.engine.query.ir.statements import (
+    BoundStatement,
+    Change,
+    CheckedRow,
+    Delete,
+    Insert,
+    Merge,
+    Update,
+    as_tuple,
+)
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
 
 
@@ -23,16 +31,6 @@ def assigned_columns(row: CheckedRow, values: Sequence[Expr], old_rel: int) -> f
     """The positions at which a new row may differ from the row of relation `old_rel`."""
     assigned = frozenset(at for at, value in enumerate(values) if not is_column(value, old_rel, at))
     return assigned.union(at for at, _ in row.generated)
-
-
-def keeps_keys(store: TableStore, assigned: Collection[int]) -> bool:
-    """Whether an update of these columns needs no check of a key. Referenced columns belong to a unique key."""
-    table, indexes = store.definition, store.checked_indexes
-    if any(index.is_computed for index in indexes) or not all(key.is_valid for key in table.foreign_keys):
-        return False
-    keys = table.key_positions, *(index.positions for index in indexes)
-    references = (table.column_positions(key.columns) for key in table.foreign_keys)
-    return not any(at in assigned for positions in (*keys, *references) for at in positions)
 
 
 def calls_volatile(value: object) -> bool:
@@ -75,17 +73,34 @@ def reads_after_writes(bound: BoundStatement) -> bool:
     return False
 
 
-def has_final_steps(change: Change, catalog: Catalog) -> bool:
-    """Whether a change has triggers, foreign keys or unique checks that follow its last row."""
+def queues_events(change: Change, catalog: Catalog) -> bool:
+    """Whether a change needs a `Statement`, for triggers, referential actions, new primary keys or orphans."""
     table = change.row.table
     if change.row.firing is not None or isinstance(change, Merge):
         return True
     if isinstance(change, Delete):
         return any(catalog.dictionary.referencing(table.name))
-    if not isinstance(change, Insert):
-        return not keeps_keys(
-            catalog.table(table.name), assigned_columns(change.row, change.new_row, change.target_rel)
-        )
-    if table.foreign_keys or (conflict := change.conflict) is None or conflict.new_row is None:
-        return bool(table.foreign_keys)
-    return not keeps_keys(catalog.table(table.name), assigned_columns(change.row, conflict.new_row, conflict.old_rel))
+    if not (assigned := _updated_columns(change)):
+        return False
+    referenced = [name for _, key in catalog.dictionary.referencing(table.name) for name in key.parent_columns]
+    keys = *table.key_positions, *table.column_positions(tuple(referenced))
+    return not (assigned.isdisjoint(keys) and all(key.is_valid for key in table.foreign_keys))
+
+
+def final_checks(change: Change, catalog: Catalog) -> list[str]:
+    """The functions that check the keys of a change that queues no events."""
+    if not isinstance(change, (Insert, Update)):
+        return []
+    table, indexes = change.row.table, catalog.table(change.row.table.name).checked_indexes
+    written = _updated_columns(change) if isinstance(change, Update) else frozenset(range(len(table.columns)))
+    has_values = any(index.is_computed or not written.isdisjoint(index.positions) for index in indexes)
+    has_references = any(not written.isdisjoint(table.column_positions(key.columns)) for key in table.foreign_keys)
+    return ["check_keys"] * has_values + ["check_references"] * has_references
+
+
+def _updated_columns(change: Insert | Update) -> frozenset[int]:
+    if isinstance(change, Update):
+        return assigned_columns(change.row, change.new_row, change.target_rel)
+    if (conflict := change.conflict) is None or conflict.new_row is None:
+        return frozenset()
+    return assigned_columns(change.row, conflict.new_row, conflict.old_rel)

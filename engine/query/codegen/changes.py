@@ -50,7 +50,7 @@ class StatementCompiler:
         self.module, self.rows, self.bound = module, rows, bound
         changes = bound.changes
         self.is_observed = steps.is_observed(bound, module.database)
-        self.has_state = self.is_observed or len(changes) > 1 or steps.has_final_steps(changes[0], module.database)
+        self.has_state = self.is_observed or len(changes) > 1 or steps.queues_events(changes[0], module.database)
 
     def compile(self) -> str:
         """Add the statement's lines, and return the variable of its result."""
@@ -102,6 +102,7 @@ class _ChangeCompiler:
         self.triggers: dict[str, str] = {
             event: module.bind("no_triggers", NO_TRIGGERS[event]) for event in events_of(change)
         }
+        self.checks = [] if statement.has_state else steps.final_checks(change, module.database)
         self.has_one_row = steps.has_one_row(change.source)
         depends_on_earlier = isinstance(change, Merge) or (isinstance(change, Insert) and change.conflict is not None)
         self.writes_singly = statement.is_observed or depends_on_earlier or self.has_one_row
@@ -139,7 +140,12 @@ class _ChangeCompiler:
         else:
             found = TargetRows(self.rows.streams, change, on_demand=self.on_demand)
             lines = self._merge(change, found) if isinstance(change, Merge) else self._update_or_delete(change, found)
-        self.frame.lines += [f"{self.result} = {'[]' if change.returning else 0}", *lines]
+        self.frame.lines += [
+            f"{self.result} = {'[]' if change.returning else 0}",
+            *["changed = {}"] * bool(self.checks),
+            *lines,
+        ]
+        self.frame.lines += [f"{check}(txn, {self.store}, changed)" for check in self.checks]
         if self.target:
             self.frame.add(f"statement.end({self.target})")
         return self.result
@@ -208,21 +214,21 @@ class _ChangeCompiler:
         return body.lines + lines + self._writing_row("UPDATE")
 
     def _update_or_delete(self, change: Update | Delete, found: TargetRows) -> list[str]:
-        (event,), has_state = events_of(change), self.statement.has_state
+        (event,), keeps_old = events_of(change), self.statement.has_state or bool(self.checks)
         lines, body = [], [f"key = {found.key}"]
         if change.may_repeat and not change.row.is_view:
             lines.append("seen = set()")
             body += ["if key in seen:", "    continue", "seen.add(key)"]
-        if has_state or (change.returning and event == "DELETE"):
+        if keeps_old or (change.returning and event == "DELETE"):
             body.append(f"old = {found.old}")
         body += self._computing(
             event, change.new_row if isinstance(change, Update) else (), change.target_rel, self.frame
         )
         if self.writes_singly:
             return lines + self._loop(found.loop, body + self._writing_row(event))
-        body += [*self._returning(event), f"writes[key] = {_new(event)}", *["olds.append(old)"] * has_state]
-        lines += ["writes, olds = {}, []", *self._loop(found.loop, body)]
-        return [*lines, *self._counting("writes"), self._changing(event, "writes", "olds")]
+        body += [*self._returning(event), f"writes[key] = {_new(event)}", *["changed[key] = old"] * keeps_old]
+        lines += ["writes, changed = {}, {}", *self._loop(found.loop, body)]
+        return [*lines, *self._counting("writes"), self._changing(event, "writes", "changed")]
 
     def _merge(self, change: Merge, found: TargetRows) -> list[str]:
         body: list[str] = []
@@ -270,14 +276,15 @@ class _ChangeCompiler:
         elif is_observed:
             lines = [f"statement.write_row({self.triggers[event]}, {self.store}, key, old, {_new(event)})"]
         else:
-            lines = [self._changing(event, f"{{key: {_new(event)}}}", "(old,)")]
+            lines = [self._changing(event, f"{{key: {_new(event)}}}", "{key: old}")]
+            lines += ["changed.setdefault(key, old)"] * bool(self.checks)
         return lines + result if is_observed else result + lines
 
     def _inserting(self, rows: str) -> list[str]:
         if self.statement.has_state:
             return [f"keys = statement.insert({self.triggers['INSERT']}, {self.store}, {rows})"]
-        has_keys = bool(self.module.database.table(self.change.row.table.name).checked_indexes)
-        return [f"keys = insert_rows(txn, {self.store}, {rows})", *[f"check_keys(txn, {self.store}, keys)"] * has_keys]
+        lines = [f"keys = insert_rows(txn, {self.store}, {rows})"]
+        return lines + ["changed |= keys" if self.writes_singly else "changed = keys"] * bool(self.checks)
 
     def _changing(self, event: str, writes: str, olds: str) -> str:
         if self.statement.has_state:

@@ -4,6 +4,7 @@ from typing import Final, NoReturn
 
 from exdbsql.engine.txn.row_locks import in_batches, lock_found
 from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
+from exdbsql.engine.txn.writes.references import check_references
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
 from exdbsql.engine.txn.writes.statement import Statement
 from exdbsql.schema.errors import ProgrammingError
@@ -28,6 +29,15 @@ def conflicts_twice() -> NoReturn:
     )
 
 
-_STEPS: Final = (lock_found, in_batches, lock_proposed, find_conflict, insert_rows, check_keys, Statement)
+_STEPS: Final = (
+    lock_found,
+    in_batches,
+    lock_proposed,
+    find_conflict,
+    insert_rows,
+    check_keys,
+    check_references,
+    Statement,
+)
 
 NAMES: Final[dict[str, object]] = {one.__name__: one for one in (*_STEPS, merges_twice, conflicts_twice)}

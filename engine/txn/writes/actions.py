@@ -14,7 +14,7 @@ from exdbsql.engine.txn.foreign_keys import Reference
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
 from exdbsql.engine.txn.waivers import is_enforced, waive
-from exdbsql.engine.txn.writes.references import Child, Gone, check_children, check_parents, locked_children
+from exdbsql.engine.txn.writes.references import Child, Gone, check_children, check_references, locked_children
 from exdbsql.schema.base.lock_modes import KEY_SHARE, REPLACED, UPDATED
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.model.access import ObjectKey
@@ -42,10 +42,10 @@ def run_after(statement: "Statement", events: Events, store: TableStore) -> None
         for reference in incoming:
             if gone := _gone(reference, part):
                 _act(statement, reference, gone, deletes=triggers.event == "DELETE")
-        for reference in outgoing:
-            statement.checks.append(partial(_check_written, statement, reference, part))
+        if outgoing:
+            statement.checks.append(partial(_check_written, statement, store, part))
         if statement.fires_triggers:
-            statement.check_references()
+            statement.run_checks()
         if triggers.after_row:
             fire(txn, events, _only(events, part, early=False) if triggers.has_early else part)
 
@@ -89,18 +89,10 @@ def _is_respelled(reference: Reference, old: Row, new: Row) -> bool:
     )
 
 
-def _check_written(statement: "Statement", reference: Reference, rows: Sequence[RowEvent]) -> None:
-    """A row may keep a reference that is invalid, unless the transaction has written that row before."""
-    txn, read, store = statement.txn, reference.child_value, reference.child
-    if not is_enforced(txn, store):
-        waive(txn, reference, [read(new) for _, _, new, _ in rows if new is not None])
-    elif not txn.deferral.is_deferred(reference.key):
-        current = txn.by_table[store].writes.get
-        keys = [key for key, old, new, _ in rows if new is not None and (old is None or read(old) != read(new))]
-        check_parents(txn, reference, filter(None, map(current, keys)), locks=txn.takes_locks)
-        if len(keys) < len(rows) and (rewritten := statement.rewritten.get(store)):
-            again = rewritten.intersection([key for key, _, _, _ in rows]).difference(keys)
-            check_parents(txn, reference, filter(None, map(current, again)))
+def _check_written(statement: "Statement", store: TableStore, rows: Sequence[RowEvent]) -> None:
+    """As in PostgreSQL, a row that the transaction has written before is checked even if it keeps its references."""
+    rewritten = statement.rewritten.get(store, ())
+    check_references(statement.txn, store, {key: None if key in rewritten else old for key, old, _, _ in rows})
 
 
 def _act(statement: "Statement", reference: Reference, gone: Gone, *, deletes: bool) -> None:
@@ -156,7 +148,7 @@ def _change_children(
                     statement.write_row(triggers, store, key, old, None if removes else accepted(row, txn))
         else:
             writes = {key: row and accepted(row, txn) for (_, key, _), row in zip(children, rows, strict=True)}
-            statement.change(triggers, store, writes, [old for _, _, old in children])
+            statement.change(triggers, store, writes, {key: old for _, key, old in children})
         statement.check_keys()
         statement.after_statement(triggers)
     finally:

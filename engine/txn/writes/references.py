@@ -6,6 +6,7 @@ The commit checks deferred keys and the changes of concurrent transactions (:mod
 from collections.abc import Iterable, Sequence
 from functools import partial
 
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.deferral import named_constraints
@@ -14,7 +15,8 @@ from exdbsql.engine.txn.foreign_keys import Reference, Value
 from exdbsql.engine.txn.lock_needs import row_changes, rows_of
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.engine.txn.waivers import waivers_of
+from exdbsql.engine.txn.waivers import is_enforced, waive, waivers_of
+from exdbsql.engine.txn.writes.rows import Changed
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import KEY_SHARE
 from exdbsql.schema.base.preemption import give_way, preempted
@@ -25,11 +27,23 @@ Gone = dict[Value, Row | None]
 Child = tuple[Value, Key, Row]
 
 
-def check_parents(txn: Transaction, reference: Reference, rows: Iterable[Row], *, locks: bool = False) -> None:
+def check_references(txn: Transaction, store: TableStore, changed: Changed) -> None:
+    """Check and lock the references that written rows did not have before."""
+    for reference in txn.links.outgoing.get(store, ()) if changed else ():
+        read, writes, rows = reference.child_value, txn.by_table[store].writes, []
+        if not is_enforced(txn, store):
+            waive(txn, reference, map(read, filter(None, map(writes.get, changed))))
+        elif not (reference.key.deferrable and txn.deferral.is_deferred(reference.key)):
+            for key, old in changed.items():
+                if (row := writes[key]) is not None and (old is None or read(old) != read(row)):
+                    rows.append(row)
+            check_parents(txn, reference, rows, txn.takes_locks)
+
+
+def check_parents(txn: Transaction, reference: Reference, rows: Iterable[Row], locks: bool = False) -> None:
     """Raise 23503 if a row references a missing value. With `locks`, lock the referenced rows."""
     found: dict[Key, Value] = {}
-    values = dict.fromkeys(map(reference.child_value, rows))
-    for value in values:
+    for value in dict.fromkeys(map(reference.child_value, rows)):
         if preempted:
             give_way()
         if reference.is_null(value):

@@ -9,6 +9,7 @@ With waiting locks, a check has three steps:
 
 from collections.abc import Collection, Sequence
 from functools import partial
+from itertools import filterfalse
 from typing import Any
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
@@ -18,42 +19,44 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.lock_needs import (
-    NewValues,
     holders,
-    new_values,
-    replaced_keys,
-    row_changes,
     rows_of,
     value_lock,
 )
+from exdbsql.engine.txn.row_locker import Need
 from exdbsql.engine.txn.row_locks import catch_up, lock_rows
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import PROBE, REPLACED
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import Error, IntegrityError
 from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
 
+Changed = dict[Key, Row | None]
+"""The keys that a statement has written, each with the row that it has replaced, or None."""
 
-def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> list[Key]:
-    """Write new rows, and return their keys. `check_keys` must follow. Raises 23505 if a primary key is taken."""
-    if not rows:
-        return []
+
+def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Changed:
+    """Write new rows. `check_keys` must follow. Raises 23505 if a primary key is taken."""
     if len(rows) >= BULK and store.sharing.is_wanted(rows):
         rows = store.sharing.many(rows)
-    if store.key_of is None:
-        first = txn._database.row_ids.take(len(rows))
-        keys: list[Key] = [*range(first, first + len(rows))]
-        txn.write(store, dict(zip(keys, rows, strict=True)))
-        return keys
-    keys = [*map(store.key_of, rows)]
-    writes: dict[Key, Any] = dict(zip(keys, rows, strict=True))
-    if len(writes) < len(keys) or any(txn.get_each(store, keys)):
-        _await_free_keys(txn, store, keys)
+    key_of, is_taken = store.key_of, False
+    writes: dict[Key, Row | None] = {}
+    keys: Changed = {}
+    for row in rows:
+        if preempted:
+            give_way()
+        if key_of is None:
+            key = next(txn._database.row_ids.unused)
+        elif txn.get(store, key := key_of(row)) is not None or key in keys:
+            is_taken = True
+        writes[key], keys[key] = row, None
+    if is_taken and key_of is not None:
+        _await_free_keys(txn, store, [*map(key_of, rows)])
     txn.write(store, writes)
-    if txn.takes_locks and txn.is_shared(store):
-        txn.locker.lock_soon([(rows_of(store), keys, REPLACED)], partial(verify_keys, txn, store, keys))
+    if txn.takes_locks and key_of is not None and (txn.is_plain or txn.is_shared(store)):
+        txn.locker.lock_soon([(rows_of(store), keys, REPLACED)], partial(_verify_keys, txn, store, keys))
     return keys
 
 
@@ -77,67 +80,66 @@ def _has_changed(txn: Transaction, store: TableStore, keys: list[Key]) -> bool:
     return txn.takes_locks and bool(lock_rows(txn, store, keys, PROBE, txn.snapshot)) and catch_up(txn)
 
 
-def check_keys(txn: Transaction, store: TableStore, keys: list[Key]) -> None:
-    """Check and lock the unique values of written rows.
+def check_keys(txn: Transaction, store: TableStore, changed: Changed) -> None:
+    """Check and lock the new unique values of written rows.
 
     Raises:
         IntegrityError: 23505, 23P01.
         DataError: the expression of an index fails for a row.
     """
+    if txn.newer_rows:
+        catch_up(txn)
     deferred = txn.deferral.deferred_of(store) if store.deferrable_keys else ()
-    while keys:
-        try:
-            constraints.check_statement(txn.by_table[store], keys, txn.snapshot, deferred)
-            break
-        except IntegrityError as error:
+    for index in store.checked_indexes if changed else ():
+        overlay, values = txn.by_table[store], {}
+        for key, old in changed.items():
+            if preempted:
+                give_way()
+            if (row := overlay.writes[key]) is not None:
+                value = index.verify(row)
+                if old is None or value != index.value_of(old):
+                    values[key] = value
+        if not (values and (index.unique or isinstance(index, ExclusionIndex))):
+            continue
+        while index.name not in deferred and (clash := constraints.seen_clash(overlay, index, values, txn.snapshot)):
             if isinstance(txn, SerializableTransaction):
                 txn.count(store)  # The error reveals a row, so the table counts as read.
-            if error._taken is None:
-                raise
-            index, (value,) = store.indexes[error.constraint or ""], error._taken
-            if not _has_changed(txn, store, [key for key, _ in txn.seek_items(index, value)]):
-                raise
-    if txn.takes_locks and keys and txn.is_shared(store):
-        _lock_values(txn, store, keys, deferred)
+            if not _has_changed(txn, store, [key for key, _ in txn.seek_items(index, clash[1])]):
+                raise constraints.violation(index, *clash)
+        if txn.takes_locks and txn.is_shared(store):
+            _lock_values(txn, index, values, changed, is_deferred=index.name in deferred)
 
 
-def _lock_values(txn: Transaction, store: TableStore, keys: list[Key], deferred: Collection[str]) -> None:
-    changes = row_changes(txn, store, keys)
-    values = new_values(store, changes)
-    now = [one for one in values if one[0].name not in deferred]
-    needs = [(rows_of(store), replaced_keys(store, changes), REPLACED), *[value_lock(*one) for one in now]]
-    txn.locker.lock_soon(needs, partial(verify_values, txn, store, now))
-    if deferred:  # These checks wait at the commit. Until then, a free value is locked so that others wait.
-        txn.locker.lock([value_lock(*one) for one in values if one[0].name in deferred], waits=False)
+def _lock_values(
+    txn: Transaction, index: Index, values: dict[Key, Any], changed: Changed, *, is_deferred: bool
+) -> None:
+    new, needs = [*filterfalse(index.is_null, values.values())], list[Need]()
+    if index.unique and not index.is_computed and (rekeyed := [*filter(changed.get, values)]):
+        needs.append((rows_of(index.store), rekeyed, REPLACED))
+    if is_deferred:  # The check waits at the commit. Until then, a free value is locked so that others wait.
+        txn.locker.lock(needs)
+        txn.locker.lock([value_lock(index, new)], waits=False)
+    else:
+        txn.locker.lock_soon([*needs, value_lock(index, new)], partial(_verify_values, txn, index, new))
 
 
-def verify_keys(txn: Transaction, store: TableStore, keys: Collection[Key]) -> None:
+def _verify_keys(txn: Transaction, store: TableStore, keys: Collection[Key]) -> None:
     """After a grant, raise an error if a commit since the snapshot has taken one of the primary keys."""
-    if store.changed_at > txn.snapshot:
-        assert store.primary is not None
-        for key in keys:
-            if preempted:
-                give_way()
-            if store.changed_since(key, txn.snapshot):
-                if store.newest(key) is not None:
-                    raise _lost_race(txn, constraints.unique_violation(store, store.primary, key))
-                if txn.isolation != READ_COMMITTED:
-                    raise constraints.write_conflict(store, key, None)
-                txn.note_newer(store, key, None)
+    for key in store.changed_keys(txn.snapshot, keys) if store.changed_at > txn.snapshot else ():
+        if store.primary is not None and store.newest(key) is not None:
+            raise _lost_race(txn, constraints.unique_violation(store, store.primary, key))
+        if txn.isolation != READ_COMMITTED:
+            raise constraints.write_conflict(store, key, None)
+        txn.note_newer(store, key, None)
 
 
-def verify_values(txn: Transaction, store: TableStore, values: NewValues) -> None:
-    """Like `verify_keys`, for unique values. A third transaction may be about to free such a value again."""
-    for index, listed in values if store.changed_at > txn.snapshot else ():
-        for value in listed:
-            if preempted:
-                give_way()
-            if newer := newer_holders(txn, index, value):
-                txn.locker.lock([(rows_of(store), newer, PROBE)])
-                for other in newer_holders(txn, index, value).values():
-                    if isinstance(index, ExclusionIndex):
-                        raise _lost_race(txn, constraints.exclusion_violation(index, value, other))
-                    raise _lost_race(txn, constraints.unique_violation(store, index, value))
+def _verify_values(txn: Transaction, index: Index, values: list[Any]) -> None:
+    """Like `_verify_keys`, for unique values. A third transaction may be about to free such a value again."""
+    for value in yielding(values) if index.store.changed_at > txn.snapshot else ():
+        if newer := newer_holders(txn, index, value):
+            txn.locker.lock([(rows_of(index.store), newer, PROBE)])
+            for other in newer_holders(txn, index, value).values():
+                raise _lost_race(txn, constraints.violation(index, value, other))
 
 
 def newer_holders(txn: Transaction, index: Index, value: Any) -> dict[Key, Any]:

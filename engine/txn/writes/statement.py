@@ -14,13 +14,15 @@ from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locks import catch_up
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers import deferred
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, Transition, applying, fire
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers, RelationTriggers
 from exdbsql.engine.txn.writes.actions import run_after
-from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
+from exdbsql.engine.txn.writes.rows import Changed, check_keys, insert_rows
+from exdbsql.schema.base.lock_modes import REPLACED
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.triggers import Event
@@ -65,7 +67,7 @@ class Statement:
         self._relations, self._names = relations or {}, names
         self._transitions: dict[tuple[str, Event], Transition] = {}
         self._queue: list[Events] = []
-        self._unchecked: dict[TableStore, list[Key]] = {}
+        self._unchecked: dict[TableStore, Changed] = {}
         self._unplaced: list[tuple[TableStore, list[Row]]] = []
         self._changed: set[tuple[TableStore, Key]] | None = set() if len(names) > 1 else None
 
@@ -153,7 +155,7 @@ class Statement:
         self._check_unchanged(store, key, old, "deleted" if new is None else "updated")
         if self._changed is not None:
             self._changed.add((store, key))
-        self.change(triggers, store, {key: new}, (old,))
+        self.change(triggers, store, {key: new}, {key: old})
 
     def _check_unchanged(self, store: TableStore, key: Key, old: Row, verb: str) -> None:
         """A routine may have changed the row, or moved the snapshot past another transaction's change of it."""
@@ -174,17 +176,15 @@ class Statement:
 
     # Writes
 
-    def insert(self, triggers: EventTriggers, store: TableStore, rows: Sequence[Row]) -> list[Key]:
+    def insert(self, triggers: EventTriggers, store: TableStore, rows: Sequence[Row]) -> Changed:
         """Insert rows, and return their keys."""
         keys = insert_rows(self.txn, store, rows)
         if store.checked_indexes:
-            self._unchecked.setdefault(store, []).extend(keys)
+            self._unchecked.setdefault(store, {}).update(keys)
         self._queue_rows(triggers, store, zip(keys, repeat(None), rows, repeat(None)))
         return keys
 
-    def change(
-        self, triggers: EventTriggers, store: TableStore, writes: dict[Key, Row | None], olds: Sequence[Row]
-    ) -> None:
+    def change(self, triggers: EventTriggers, store: TableStore, writes: dict[Key, Row | None], olds: Changed) -> None:
         """Replace or delete the locked rows `olds`. The transaction takes ownership of the dictionary."""
         txn, keys, rows = self.txn, [*writes], [*writes.values()]
         new_keys, moved = keys, []
@@ -196,18 +196,24 @@ class Statement:
                 again = (new for key, new in zip(keys, new_keys, strict=True) if key in own.writes)
                 self.rewritten.setdefault(store, set()).update(again)
         txn.write(store, writes)
-        self._unchecked.setdefault(store, []).extend(keys)
+        if triggers.event == "UPDATE" and store.checked_indexes:
+            unchecked = self._unchecked.setdefault(store, {})
+            for key, old in olds.items():
+                unchecked.setdefault(key, old)
+        if txn.takes_locks and (moved or triggers.event == "DELETE") and txn.is_shared(store):
+            removed = [keys[at] for at in moved] or keys  # MERGE or UPDATE may have taken only the weaker lock.
+            txn.locker.lock_soon([(rows_of(store), removed, REPLACED)], lambda: None)
         if moved:
             self._unplaced.append((store, [row for at in moved if (row := rows[at]) is not None]))
             if not any(txn.get_each(store, [new_keys[at] for at in moved])):  # Otherwise a later row may free the key.
                 self._place(*self._unplaced.pop())
-        self._queue_rows(triggers, store, zip(new_keys, olds, rows, repeat(None)))
+        self._queue_rows(triggers, store, zip(new_keys, olds.values(), rows, repeat(None)))
 
     def _place(self, store: TableStore, rows: list[Row]) -> None:
         """Write updated rows under their new primary keys."""
         if self.txn.newer_rows:
             catch_up(self.txn)
-        self._unchecked[store] += insert_rows(self.txn, store, rows)
+        self._unchecked.setdefault(store, {}).update(insert_rows(self.txn, store, rows))
 
     def _queue_rows(self, triggers: EventTriggers, store: TableStore, events: Iterable[RowEvent]) -> None:
         transition, last = self._transitions.get(triggers.key, _NO_TRANSITION), self._open
@@ -236,10 +242,10 @@ class Statement:
         while self._unplaced:
             self._place(*self._unplaced.pop())
         for store, keys in self._unchecked.items():
-            check_keys(self.txn, store, [*dict.fromkeys(keys)])
+            check_keys(self.txn, store, keys)
         self._unchecked.clear()
 
-    def check_references(self) -> None:
+    def run_checks(self) -> None:
         """Run the pending `checks`."""
         for check in self.checks:
             check()
@@ -260,4 +266,4 @@ class Statement:
                 fire(txn, events, events.rows)
             elif events.rows:
                 run_after(self, events, events.store)
-        self.check_references()
+        self.run_checks()
