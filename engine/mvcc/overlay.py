@@ -68,10 +68,11 @@ class Overlay:
         """Write many keys. The buffer takes ownership of the dictionary."""
         if self.indexed:
             self._log += rows
-        if self.writes:
-            length = len(self.writes) + len(rows)
-            self.writes.update(rows)
-            self.rewritten += length - len(self.writes)
+        if writes := self.writes:
+            for key, row in rows.items():
+                if key in writes:
+                    self.rewritten += 1
+                writes[key] = row
         else:
             self.writes = rows
 

@@ -338,7 +338,9 @@ class Sequences:
         while True:
             dictionary, catalog = self._database.dictionary, self._transaction.catalog
             sequence = self._find(text)
-            if locker is not None and sequence.id > 0 and (catalog is None or sequence.id < catalog.base.next_table_id):
+            if locker is None or not self._transaction.takes_locks:
+                return sequence
+            if sequence.id > 0 and (catalog is None or sequence.id < catalog.base.next_table_id):
                 locker.lock_sequence(sequence.id)
             if self._database.dictionary is dictionary:
                 return sequence
@@ -349,8 +351,8 @@ class Sequences:
         name = plain_name(text)
         if temporary is not None and is_temporary_name(name):
             dictionary = temporary.dictionary
-        if name in dictionary.sequences:
-            return dictionary.sequences[name]
+        if (sequence := dictionary.sequences.get(name)) is not None:
+            return sequence
         if name in dictionary.relation_names():
             raise ProgrammingError(f'"{name}" is not a sequence', sqlstate=WRONG_OBJECT_TYPE)
         hint = did_you_mean(name, dictionary.sequences)

@@ -118,14 +118,12 @@ class Transaction(Reads):
     temporary_before: PrivateCatalog | None = None
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
     began_during_ddl = keeps_versions = shares_snapshot = False
-    newer_rows: dict[tuple[TableStore, Key], Row | None] | None = None
     emptied: frozenset[TableStore] = frozenset()
     read_at: Mapping[int, int] = MappingProxyType({})
     has_unlisted_reads = True
     first_snapshot = 0
     waivers: list[Waiver] | None = None
     statement_start: "StatementStart | None" = None
-    deferred_events: DeferredEvents | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
     defers_key_change = False
@@ -151,6 +149,8 @@ class Transaction(Reads):
         self.catalog: PrivateCatalog | None = None
         self.temporary: PrivateCatalog | None = None
         self.by_table: dict[TableStore, Overlay] = {}
+        self.newer_rows: dict[tuple[TableStore, Key], Row | None] | None = None
+        self.deferred_events: DeferredEvents | None = None
         self.journal: Journal | None = None
 
     def __repr__(self) -> str:

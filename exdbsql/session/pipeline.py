@@ -66,43 +66,41 @@ class Pipeline:
         self._block, self._locks, self._guard, self._running, self._timer = block, locks, guard, guard.running, timer
         self._consistency, self._plans, self._committer, self._utilities = consistency, plans, committer, utilities
         self._database, self._engine, self._controls = locks.database, locks.database.engine, utilities.controls
+        self._functions = self._database.statements.user_functions
         self._in_cluster = self._database.replication is not None
 
     def run(self, sql: str, parameters: Parameters = None, planned: PlannedStatement | None = None) -> Answer:
         """Run one statement. `planned` is its authorized plan, if the caller has just looked that up."""
-        running, timer, plans = self._running, self._timer, self._plans
+        running, timer = self._running, self._timer
         if running.thread or in_callbacks:
             if self._guard.is_reentered:
                 return self._run_reentered(sql, parameters)
             self._guard.check_may_start()
-        self.last_query, outer, found = sql, running.started, planned or plans.planned.get(sql)
+        self.last_query, outer = sql, running.started
         try:
-            started = running.started = outer or perf_counter()
+            running.started = outer or perf_counter()
+            planned = planned or self._plans.planned.get(sql)
             if self._consistency.catches_up and sql not in self._controls:
                 self._consistency.before_planning(sql)
-            while True:
-                if found is None or found.dictionary is not plans.catalog.dictionary:
-                    if not isinstance(prepared := self._plan_or_run_utility(sql, parameters), PlannedStatement):
-                        return prepared
-                    found = prepared
-                try:
-                    running.thread = BUSY
-                    timer.started = started if found.usage.credit <= timer.untimed_above else None
-                    if self._block.modes.checks_statements:
-                        self._before_snapshot(found)
-                    answer = (found.read and self._read_briefly(found, parameters)) or self._run(found, parameters)
-                    timer.record(found, sql, answer)
-                    return answer
-                except Overrun:
+            if planned is None or planned.dictionary is not self._plans.catalog.dictionary:
+                if not isinstance(found := self._plan_or_run_utility(sql, parameters), PlannedStatement):
+                    return found
+                planned = found
+            try:
+                running.thread = BUSY
+                timer.started = running.started if planned.usage.credit <= timer.untimed_above else None
+                if self._block.modes.checks_statements:
+                    self._before_snapshot(planned)
+                answer = (planned.read and self._read_briefly(planned, parameters)) or self._run(planned, parameters)
+                timer.record(planned, sql, answer)
+                return answer
+            except BaseException as problem:
+                if type(problem) is not DefinitionsChanged:
+                    self._fail(sql, problem)
                     raise
-                except DefinitionsChanged:
-                    found = None
-                except BaseException as problem:
-                    timer.fail(sql, problem)
-                    self._guard.fail(problem)
-                    raise
-                finally:
-                    running.thread = running.at_rest
+            finally:
+                running.thread = running.at_rest
+            return self.run(sql, parameters)  # DDL has outdated the plan.
         finally:
             if not outer:
                 running.started = 0.0
@@ -120,7 +118,13 @@ class Pipeline:
             self.running_tables = frozenset()
             with suppress(DefinitionsChanged):
                 return self._timer.finish_utility(sql, started, self._utilities.run(sql, found, parameters))
+        self._timer.planned_at = perf_counter()
         return found
+
+    def _fail(self, sql: str, problem: BaseException) -> None:
+        if not isinstance(problem, Overrun):
+            self._timer.fail(sql, problem)
+            self._guard.fail(problem)
 
     # The steps before the snapshot
 
@@ -184,31 +188,40 @@ class Pipeline:
     def _read_briefly(self, planned: PlannedStatement, parameters: Parameters) -> Answer | None:
         """Run the short form of a query. Return None if it declines, for example at a long index range."""
         block, read = self._block, planned.read
-        assert read is not None
-        transaction = begun = block.transaction
-        if transaction is None and block.autocommitting:
-            rows = read(planned.literals, parameters, self._engine.head[0], ())
-            if rows is not None and self._locks.active:
-                self._locks.end()
-            return None if rows is None else (planned.shape, rows, len(rows), None)
-        if transaction is None:
-            if self._locks.losses is not None:
-                return None
-            transaction = block.transaction = block.start()
-        is_usable = transaction.is_plain and planned.dictionary is self._plans.catalog.dictionary
-        rows = read(planned.literals, parameters, transaction.snapshot, transaction.by_table) if is_usable else None
-        if rows is None:
-            if begun is None:  # Invalid parameters must not open a transaction.
-                block.transaction = None
-                transaction.end()
+        if read is None:
             return None
-        if transaction.log:
-            log_read(transaction, planned, parameters, rows)
-        return planned.shape, rows, len(rows), None
+        transaction = block.transaction
+        if transaction is not None:
+            rows = (
+                read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
+                if transaction.is_plain
+                else None
+            )
+            if transaction.log and rows is not None:
+                log_read(transaction, planned, parameters, rows)
+        elif block.autocommitting:
+            rows = read(planned.literals, parameters, self._engine.head[0], ())
+            if self._locks.active and rows is not None:
+                self._locks.end()
+        else:
+            return self._begin_with_read(planned, parameters)
+        return None if rows is None else (planned.shape, rows, len(rows), None)
+
+    def _begin_with_read(self, planned: PlannedStatement, parameters: Parameters) -> Answer | None:
+        if self._locks.losses is not None:  # Its priority must not be taken twice.
+            return None
+        transaction = self._block.enter()
+        answer = (
+            self._read_briefly(planned, parameters) if planned.dictionary is self._plans.catalog.dictionary else None
+        )
+        if answer is None:  # Invalid parameters must not open a transaction.
+            self._block.transaction = None
+            transaction.end()
+        return answer
 
     def _run(self, planned: PlannedStatement, parameters: Parameters) -> Answer:
         """Bind the parameters, and execute the statement."""
-        running, guard, functions = self._running, self._guard, self._database.statements.user_functions
+        running, guard, functions = self._running, self._guard, self._functions
         if not planned.is_short:
             self._timer.note_wait()
         try:

@@ -35,6 +35,7 @@ class StatementTimer:
     Attributes:
         started: the start of the current or last statement, or None if it is untimed.
         ended: the end of the last timed statement.
+        planned_at: when the last planning ended. The statistics of a plan exclude the time before.
         untimed_above: a call is untimed if its shape has more credit than this. Any value but 0 times all calls.
     """
 
@@ -48,7 +49,7 @@ class StatementTimer:
         statistics: Statistics,
     ) -> None:
         self.started: float | None = None
-        self.ended = 0.0
+        self.ended = self.planned_at = 0.0
         self.untimed_above = 0
         self._pid, self._settings, self._block = pid, settings, block
         self._plans, self._consistency = plans, consistency
@@ -86,13 +87,15 @@ class StatementTimer:
 
     def record(self, planned: PlannedStatement, sql: str, answer: Answer) -> None:
         """Record a successful call. This inlines `Usage.add` and `end`."""
-        started, rows = self.started, answer[2] if answer[3] is None else len(answer[1] or ())
+        started, usage = self.started, planned.usage
         if started is None:
-            planned.usage.credit -= 1
-            planned.usage.rows += rows - 1
+            usage.credit -= 1
+            if answer[2] != 1:
+                usage.rows += answer[2] - 1
             return
         now = self.ended = perf_counter()
-        seconds, usage = now - started, planned.usage
+        seconds = now - max(started, self.planned_at)
+        rows = answer[2] if answer[3] is None else len(answer[1] or ())
         if usage.is_removed:
             usage = self._usage_of_plan(planned, sql)
         usage.timed += 1
@@ -106,8 +109,8 @@ class StatementTimer:
         block = self._block
         if block.transaction is not None and not block.started:
             block.started = started
-        if seconds >= self._slow_s:
-            self._add_slow(sql, seconds)
+        if now - started >= self._slow_s:
+            self._add_slow(sql, now - started)
 
     def finish_many(self, planned: PlannedStatement, sql: str, calls: int, rows: int) -> None:
         """Record a batch as one call for each row of parameters."""

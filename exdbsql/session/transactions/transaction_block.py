@@ -277,8 +277,8 @@ class TransactionBlock:
 
     def finish(self, *, undo: bool = False, keeps_locks: bool = False) -> None:
         """End the block; its transaction is rolled back unless it was committed, and `undo` what it has set."""
-        transaction = self.take(undo=undo)
-        if transaction is not None:
+        transaction = self.take(undo)
+        if transaction is not None and (transaction.is_open or not transaction.is_plain or self.early is not None):
             self._undo(transaction)
         if self.locks.active and not keeps_locks:
             self.locks.end()
