@@ -126,7 +126,7 @@ def carry_dots(old: TableStore, store: TableStore) -> None:
     if old.distributed is None or old.distributed is store.distributed:
         return
     has_row_ids = loses_key(old, store)
-    keyed = [(row_id_of_key(key) if has_row_ids else key, dot) for key, dot in old.distributed.by_key.items()]
+    keyed = [(row_id_of_key(key) if has_row_ids else key, dot) for key, dot in old.distributed.items()]
     dots = store.distributed = Dots()
     dots.record(sorted(keyed, key=itemgetter(1)))
     dots.vector, dots.floor = dict(old.distributed.vector), dict(old.distributed.floor)

@@ -1,4 +1,5 @@
 """Multi-version storage: tables, indexes, row versions and snapshots.
 
-This package may import `schema`.
+Other packages use :mod:`.storage`. A leading underscore on an attribute of a table or an index makes it private to
+this package. This package may import `schema`.
 """

@@ -79,8 +79,9 @@ def lookup(store: "TableStore", index: Index, values: Collection[Any], snapshot:
 
 def seek(store: "TableStore", view: View, index: Index, value: Any, with_keys: bool) -> Iterable[Any]:
     """See `Storage.seek`."""
-    bucket = index._buckets.get(value)
-    if type(bucket) is dict and len(bucket) > _LARGE_BUCKET and not with_keys:
+    bucket: Any = index._buckets.get(value)
+    is_shared = type(bucket) is dict
+    if is_shared and len(bucket) > _LARGE_BUCKET and not with_keys:
         return chain.from_iterable(_seek_lazily(view, index, value, bucket))
     if store in view.by_table:
         overlay = view.by_table[store]
@@ -88,11 +89,8 @@ def seek(store: "TableStore", view: View, index: Index, value: Any, with_keys: b
         for key in overlay.own_keys(index, value):
             found.append((key, overlay.writes[key]) if with_keys else overlay.writes[key])
         return found
-    if not (with_keys or index.is_primary):
-        if type(bucket) is dict:
-            rows = [*map(store.newest, [*bucket])]
-        else:
-            rows = [] if bucket is None else [store._rows.get(bucket)]
+    if not with_keys and index is not store.primary:
+        rows = [*map(store.newest, [*bucket])] if is_shared else [] if bucket is None else [store._rows.get(bucket)]
         if store.changed_at <= view.snapshot:
             return rows
     return committed(index, value, _NOTHING, view.snapshot, with_keys)

@@ -1,4 +1,4 @@
-"""Reads the first rows of an index range, if the table has not changed since the snapshot.
+"""Reads the first rows of a table or an index range, if the table has not changed since the snapshot.
 
 One version comparison validates the result, so the snapshot need not be registered. All other reads use
 :mod:`exdbsql.engine.mvcc.index_reads`.
@@ -24,6 +24,15 @@ _ORDERED: Final = 256
 _READ_AHEAD: Final = 24
 _PROBED: Final = 32
 """Looking up each integer of a narrower range is cheaper than searching for its bounds."""
+
+
+def scan_short(store: "TableStore", offset: int, limit: int, snapshot: int) -> dict[Key, Row] | None:
+    """See `Shortcuts.scan_short`."""
+    try:
+        rows = dict(islice(store._rows.items(), offset, offset + limit))
+    except RuntimeError:  # a concurrent commit resized the table
+        return None
+    return None if store.changed_at > snapshot else rows
 
 
 def read_short(

@@ -40,6 +40,9 @@ class Shortcuts:
         found = [f"keys = {index}.store.lookup({index}, ({value},))", "key = keys[0] if keys else None"]
         return [*found, "if len(keys) > 1:", *indented(several)]
 
+    def scan_short(self, offset: int, limit: int, snapshot: int) -> dict[Key, Row] | None:
+        """Return some of the first committed rows, in the order of `Storage.rows_at`."""
+
     def read_short(
         self, index: Index, prefix: Any, near: Bound, far: Bound, reverse: bool, limit: int, snapshot: int, own: Any
     ) -> list[Row] | None:

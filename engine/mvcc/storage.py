@@ -15,8 +15,8 @@ entries are meant. `TableStore` is the store in memory, and tests/engine/mvcc/te
 Index reads take a `View`, so the store merges the reader's own writes with its entries. A merge above the store would
 pass the hidden entries again in each read, and a transaction that consumes a queue would take quadratic time.
 
-A store may also offer :mod:`.shortcuts`. The interface leaves out the table's definition, its certification history
-and the accounting of memory.
+A store may also offer :mod:`.shortcuts`. The interface leaves out what stays in memory with any store: the table's
+definition, its certification history, its dots, the conflict sets of EXCLUDE constraints and the accounting of memory.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -80,13 +80,10 @@ class Storage(Protocol):
     def rows_at(self, snapshot: int = NEWEST, writes: Writes | None = None) -> Mapping[Key, Row]:
         """Return all rows, as changed by `writes`. The mapping stays valid after the snapshot has ended."""
 
-    def scan(
-        self, snapshot: int, size: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key]
-    ) -> Iterator[list[Any]]:
-        """Yield the results of `select` for batches of rows or (key, row) pairs. The first batch has `size` rows.
+    def scan(self, snapshot: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key]) -> Iterator[list[Any]]:
+        """Yield the results of `select` for batches of rows or (key, row) pairs.
 
         `select` must have no effects, because it may run twice. `key_of` returns the key of one of its results.
-        While the table is unchanged, the order is that of `rows_at`.
         """
 
     def export(self, snapshot: int, size: int) -> Iterator[tuple[list[Key], list[Row]]]:

@@ -209,6 +209,7 @@ class TableStore(Shortcuts, Storage):
     seek = index_reads.seek
     read_range = index_reads.read_range
     search = inverted_scan.search
+    scan_short = short_scan.scan_short
     read_short = short_scan.read_short
     read_group = short_scan.read_group
     seek_short = short_scan.seek_short
@@ -433,7 +434,7 @@ class TableStore(Shortcuts, Storage):
         self.sharing.note_size(len(self._rows))
         if len(self._rows) >= LARGE_KEYS:
             dicts: list[dict[Key, Any]] = [self._chains, self.touched]
-            dicts += [] if self.distributed is None else [self.distributed.by_key]
+            dicts += [] if self.distributed is None else [self.distributed._by_key]
             self._staggering = self._staggering or Staggering()
             self._staggering.advance(dicts + [index._entries.hashed for index in self._all_indexes()])
 

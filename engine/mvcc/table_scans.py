@@ -29,7 +29,7 @@ _Batch = tuple[list[Key], list[Row]]
 
 
 def scan(
-    store: "TableStore", snapshot: int, size: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key]
+    store: "TableStore", snapshot: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key]
 ) -> Iterator[list[Any]]:
     """See `Storage.scan`. After a concurrent commit, one batch has all remaining rows."""
     left = len(store._rows)
@@ -38,14 +38,14 @@ def scan(
         if left <= 0:
             return
         try:
-            found = select(islice(rows, size))
+            found = select(islice(rows, CACHED_ROWS))
         except (RuntimeError, *ROW_ERRORS):  # a concurrent commit may have resized the table or added the row
             if store.changed_at <= snapshot:
                 raise
         if store.changed_at <= snapshot:
             given.append(found)
             yield found
-            left, size = left - size, min(2 * size, CACHED_ROWS)
+            left -= CACHED_ROWS
     seen, visible = set(map(key_of, chain.from_iterable(given))), store.rows_at(snapshot)
     yield [row for row in select(visible.items() if with_keys else visible.values()) if key_of(row) not in seen]
 

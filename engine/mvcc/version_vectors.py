@@ -18,7 +18,7 @@ unknown one. A node that missed the pruning would restore deleted rows or report
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from operator import itemgetter
 from typing import TYPE_CHECKING, Final, TypeAlias
 
@@ -78,18 +78,23 @@ class Dots:
 
     Attributes:
         vector: the version vector.
-        by_key: the dot of each row and tombstone.
+        get: returns the dot of a row or tombstone, or None.
         floor: tombstones that this vector covers may be gone.
     """
 
-    __slots__ = ("_logs", "_shared", "by_key", "floor", "vector")
+    __slots__ = ("_by_key", "_logs", "_shared", "floor", "get", "vector")
 
     def __init__(self) -> None:
         self.vector: dict[int, int] = {}
-        self.by_key: dict[Key, Dot] = {}
+        self._by_key: dict[Key, Dot] = {}
+        self.get: Callable[[Key], Dot | None] = self._by_key.get
         self.floor: dict[int, int] = {}
         self._logs: dict[int, dict[int, Block]] = {}
         self._shared: set[int] = set()  # the ids of the blocks that a reader may hold
+
+    def items(self) -> Collection[tuple[Key, Dot]]:
+        """The keys and dots of all rows and tombstones."""
+        return self._by_key.items()
 
     def record(self, made: KeyDots) -> None:
         """Record the new dots of changed rows, and advance the vector."""
@@ -113,25 +118,25 @@ class Dots:
             for key, dot in zip(keys, dots, strict=True):
                 self._assign_one(key, dot)
         else:
-            self._unlog(filter(None, map(self.by_key.get, keys)))
+            self._unlog(filter(None, map(self._by_key.get, keys)))
             start = 0
             while start < len(counters):
                 number = counters[start] >> BLOCK_BITS
                 stop = bisect_left(counters, (number + 1) << BLOCK_BITS, start)
                 self._writable(dots[0][0], number).update(zip(counters[start:stop], keys[start:stop], strict=True))
                 start = stop
-            self.by_key.update(zip(keys, dots, strict=True))
-        untrack(self.by_key)
+            self._by_key.update(zip(keys, dots, strict=True))
+        untrack(self._by_key)
 
     def _assign_one(self, key: Key, dot: Dot) -> None:
         self._writable(dot[0], dot[1] >> BLOCK_BITS)[dot[1]] = key
-        former = self.by_key.get(key)
+        former = self._by_key.get(key)
         if former is not None and former != dot:
             self._unlog((former,))
-        untrack(dot)  # otherwise the next collections would visit all of `by_key`
+        untrack(dot)  # otherwise the next collections would visit all of `_by_key`
         if type(key) is tuple:
             untrack(key)
-        self.by_key[key] = dot
+        self._by_key[key] = dot
 
     def _writable(self, origin: int, number: int) -> Block:
         log = self._logs.get(origin)
@@ -164,15 +169,15 @@ class Dots:
 
     def rebuild(self, made: KeyDots) -> None:
         """As `record`, where an earlier `record` of the same dots was interrupted."""
-        self.by_key.update(made)
+        self._by_key.update(made)
         self._logs = {}
-        for key, (origin, counter) in self.by_key.items():
+        for key, (origin, counter) in self._by_key.items():
             self._writable(origin, counter >> BLOCK_BITS)[counter] = key
         self.vector = merged(self.vector, dict(sorted(dot for _, dot in made)))
 
     def forget(self, keys: Iterable[Key]) -> None:
         """Remove the dots of rows without leaving tombstones."""
-        self._unlog([self.by_key.pop(key) for key in keys if key in self.by_key])
+        self._unlog([self._by_key.pop(key) for key in keys if key in self._by_key])
 
     def _blocks_after(self, vector: Mapping[int, int]) -> list[tuple[int, Block]]:
         found = []
@@ -207,7 +212,7 @@ class Dots:
         self, newest: Callable[[Key], Row | None], known_to_all: Mapping[int, int], among: Iterable[Key] | None = None
     ) -> int:
         """Drop the tombstones that `known_to_all` covers, optionally only among some keys. Return their number."""
-        by_key = self.by_key
+        by_key = self._by_key
         keys = by_key if among is None else among
         gone = [key for key in keys if newest(key) is None and key in by_key and covers(known_to_all, by_key[key])]
         for origin, counter in map(by_key.__getitem__, gone):

@@ -369,7 +369,7 @@ class Exchange:
     def tombstones(self, table: str) -> int:
         """How many deleted rows of a table are remembered. Cheap."""
         store, dots = self._dots(table)
-        return len(dots.by_key) - store.count()
+        return len(dots.items()) - store.count()
 
     def forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> Steps[int]:
         """Drop the tombstones that the vectors of *all* members, this node's among them, cover; how many.

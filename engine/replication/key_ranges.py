@@ -94,7 +94,7 @@ class KeyRanges:
         dots = self._store.distributed
         if dots is None:
             return [], {}
-        found, own = self._locked(lambda: (list(map(dots.by_key.get, keys)), dict(dots.vector)))
+        found, own = self._locked(lambda: (list(map(dots.get, keys)), dict(dots.vector)))
         return [at for at, dot in enumerate(found) if dot is not None and not covers(vector, dot)], own
 
 
@@ -109,4 +109,4 @@ def _with_dots(store: TableStore, items: Iterable[tuple[Key, Row | None]]) -> Ra
     keys, rows, dots = list(found), list(found.values()), store.distributed
     if dots is None:
         return RangeRows(keys, rows, (), {})
-    return RangeRows(keys, rows, list(map(dots.by_key.__getitem__, keys)), dict(dots.vector))
+    return RangeRows(keys, rows, list(filter(None, map(dots.get, keys))), dict(dots.vector))

@@ -117,11 +117,11 @@ class RowMerge:
         if self._incoming.vector and not self._incoming.dots.keys().isdisjoint(keys):  # from an earlier source
             return False
         seen = self._vector.get
-        return all(counter <= seen(origin, 0) for origin, counter in filter(None, map(self._dots.by_key.get, keys)))
+        return all(counter <= seen(origin, 0) for origin, counter in filter(None, map(self._dots.get, keys)))
 
     def _merge_each(self, changes: Sequence[Change], known: Mapping[int, int]) -> list[Key]:
         """Apply the rules row by row. Return the keys that get a new row or dot."""
-        here, coming, writes = self._dots.by_key, self._incoming.dots, self._incoming.writes
+        here, coming, writes = self._dots, self._incoming.dots, self._incoming.writes
         taken = []
         for key, row, origin, counter in changes:
             dot = (origin, counter)
@@ -154,7 +154,7 @@ class RowMerge:
 
     def _remove_absent(self, present: Mapping[Key, None]) -> Steps[None]:
         """Delete the rows that the source has seen and that its complete shipment lacks."""
-        incoming, here = self._incoming, self._dots.by_key
+        incoming, here = self._incoming, self._dots
         own = [block.values() for _, block in self._dots.blocks_unknown_to({})]
         for keys in pieces(chain(*own, list(incoming.dots) if incoming.vector else ())):
             absent = [
@@ -164,7 +164,7 @@ class RowMerge:
             ]
             for key in absent:
                 incoming.dots.pop(key, None)
-                if key in here:
+                if here.get(key):
                     incoming.writes[key] = None
                     incoming.vanished.add(key)
                 else:

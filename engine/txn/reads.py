@@ -60,7 +60,8 @@ class Reads(View):
 
     def get_many(self, store: TableStore, keys: Collection[Key]) -> list[Row]:
         """The rows with these keys, which are distinct; those that are not there are left out."""
-        return list(filter(None, Reads.get_each(self, store, keys)))
+        rows = Reads.get_each(self, store, keys) if store in self.by_table else store.get_many(keys, self.snapshot)
+        return [*filter(None, rows)]
 
     def get_each(self, store: TableStore, keys: Collection[Key]) -> list[Row | None]:
         """The row of each key, or None; in the order of the keys, which may repeat."""

@@ -265,10 +265,10 @@ class KeptTables:
             if store.distributed is None or old.distributed is None:
                 rows, dots = {key: row for key, row in old.rows_at().items() if store.newest(key) is None}, []
             else:
-                known, by_key = old.distributed.vector, old.distributed.by_key
-                newer = {key for key, dot in store.distributed.by_key.items() if not covers(known, dot)}
+                known = old.distributed.vector
+                newer = {key for key, dot in store.distributed.items() if not covers(known, dot)}
                 rows = {key: old.newest(key) for key in (*old.rows_at(), *store.rows_at()) if key not in newer}
-                keyed = [(key, dot) for key, dot in by_key.items() if key not in newer]
+                keyed = [(key, dot) for key, dot in old.distributed.items() if key not in newer]
                 dots = [(store, sorted(keyed, key=lambda one: one[1]))]
             engine.publish([(store, rows)], engine.head[1], dots)
             if store.distributed is not None and old.distributed is not None:

@@ -30,7 +30,7 @@ def state_of(database: Database) -> Any:
     for name, store in engine.tables.items():
         store.check()
         dots = store.distributed
-        numbers = None if dots is None else (dict(dots.by_key), dict(dots.vector), dict(dots.floor))
+        numbers = None if dots is None else (dict(dots.items()), dict(dots.vector), dict(dots.floor))
         rows = sorted((repr(key), repr(row)) for key, row in store.rows_at().items())
         stores[name] = (rows, sorted(store.indexes), numbers)
     con = database.connect()

@@ -1,13 +1,12 @@
 """Reads that avoid a list of all rows. A SERIALIZABLE transaction must record its reads, and so uses its own methods."""
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
 from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.batches import CACHED_ROWS
 from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.storage import Select
 from exdbsql.engine.mvcc.table import TableStore
@@ -17,7 +16,7 @@ from exdbsql.engine.txn.serializable import SerializableTransaction
 
 _FIRST_BATCH: Final = 8
 _LAZY_SHARE: Final = 32
-"""A lazy scan uses the table's cached list once it has read one row in this many."""
+"""A lazy scan uses the table's cached list once a batch would have more than one row in this many."""
 
 
 def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
@@ -29,14 +28,14 @@ def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
 
 def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
     writes = txn.by_table[store].writes if store in txn.by_table else {}
-    batches, given = store.scan(txn.snapshot, _FIRST_BATCH, list, True, itemgetter(0)), 0
+    size, given = _FIRST_BATCH, 0
     seen: dict[Key, Row] = {}
-    while (len(seen) + _FIRST_BATCH) * _LAZY_SHARE < store.count() and store.changed_at <= txn.snapshot:
-        batch = dict(next(batches))
+    while size * _LAZY_SHARE < store.count() and (batch := store.scan_short(len(seen), size, txn.snapshot)):
         rows = [row for row in map(writes.get, batch, batch.values()) if row is not None] if writes else batch.values()
         yield rows
         seen |= batch
         given += len(rows)
+        size *= 2
     rest = txn.scan(store)
     if not seen or store.changed_at <= txn.snapshot:
         yield islice(rest, given, None)
@@ -52,7 +51,7 @@ def filtered(txn: Reads, store: TableStore, select: Select, with_keys: bool) -> 
     key_of: Any = itemgetter(-1) if with_keys else store.key_of
     if isinstance(txn, SerializableTransaction) or store in txn.by_table or key_of is None:
         return select(txn.items(store) if with_keys else txn.scan(store))
-    return chain.from_iterable(store.scan(txn.snapshot, CACHED_ROWS, select, with_keys, key_of))
+    return chain.from_iterable(store.scan(txn.snapshot, select, with_keys, key_of))
 
 
 def filtered_by_key(txn: Reads, store: TableStore, select: Select, start: Bound, stop: Bound) -> Iterable[Row] | None:
@@ -74,17 +73,6 @@ def count_in_index(txn: Reads, index: Index, prefix: Any, start: Bound, stop: Bo
     if isinstance(txn, SerializableTransaction):
         return None
     return index.store.count_short(index, prefix, start, stop, txn.snapshot, txn.by_table)
-
-
-def seek_each_short(index: Index, values: Collection[Any], snapshot: int, by_table: Any) -> list[Any] | None:
-    """Return all rows of several distinct values, or None if the table has changed or they are not few."""
-    found: list[Any] = []
-    for value in values:
-        rows = index.store.seek_short(index, value, SHORT_RANGE - len(found), snapshot, by_table)
-        if rows is None or len(found) + len(rows) >= SHORT_RANGE:
-            return None
-        found += rows
-    return found
 
 
 def row_getter(store: TableStore, by_table: Any) -> Callable[[Key], Row | None]:

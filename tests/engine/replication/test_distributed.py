@@ -249,7 +249,7 @@ def test_finding_what_is_unknown_looks_at_nothing_else() -> None:
             Counted.looks += 1
             return super().get(key, default)
 
-    dots.by_key = Counted(dots.by_key)
+    dots._by_key = Counted(dots._by_key)
     assert dots.unknown_to({0: 4990}) == [(key, (0, key + 1)) for key in range(4990, 5000)]
     assert Counted.looks == 0
 
@@ -265,7 +265,7 @@ def test_many_dots_are_recorded_like_one_after_another(commits: list[list[tuple[
             one_by_one.record([dot])
         if dots:
             together._record_many(dots)
-        assert one_by_one.by_key == together.by_key
+        assert one_by_one._by_key == together._by_key
         assert one_by_one.vector == together.vector
         for upto in (0, 5, 50):
             vector = dict.fromkeys(range(3), upto)

@@ -106,14 +106,14 @@ def test_changes_during_a_backup_are_not_in_it(kind, change, tmp_path, query, sm
         con.execute(f"CREATE {kind} TABLE a (id serial PRIMARY KEY, v text)")
         con.execute("INSERT INTO a (v) SELECT md5(i::text) FROM generate_series(1, 100) i")
         before, dots = query(con, "SELECT * FROM a"), con.session.engine.table("a").distributed
-        versions = dots and (dict(dots.by_key), dict(dots.vector))
+        versions = dots and (dict(dots.items()), dict(dots.vector))
         con.backup(tmp_path / "b", progress=interfere)
     assert not pending
     with reopened(tmp_path / "b") as new:
         assert sorted(query(new, "SELECT * FROM a")) == before
         assert query(new, "SELECT nextval('a_id_seq')") == [(101,)]
         dots = new.session.engine.table("a").distributed
-        assert versions == (dots and (dict(dots.by_key), dict(dots.vector)))
+        assert versions == (dots and (dict(dots.items()), dict(dots.vector)))
 
 
 def test_the_open_transaction_is_neither_saved_nor_ended(con, tmp_path):

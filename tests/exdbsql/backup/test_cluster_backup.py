@@ -38,7 +38,7 @@ def restored(path, folder, ranks=THREE, schema=SCHEMA, is_disk=False, token="fir
 
 def dots(cluster):
     found = {node: database.engine.table("x").distributed for node, database in cluster.databases.items()}
-    return {node: (dict(one.by_key), dict(one.vector), dict(one.floor)) for node, one in found.items()}
+    return {node: (dict(one.items()), dict(one.vector), dict(one.floor)) for node, one in found.items()}
 
 
 def is_released(cluster):

@@ -55,7 +55,7 @@ class Gate:
         begin_pass, run_pass = Build.begin_pass, builder.Rehearsal._run_pass
 
         def counting(build, *, follows=True):
-            if build._journal is None and len(build.source.rows) > ROWS // 2:
+            if build._journal is None and len(build.source._rows) > ROWS // 2:
                 self.started += 1
                 self.unrehearsed += not follows
             begin_pass(build, follows=follows)

@@ -31,7 +31,7 @@ def begin_life(folder: Path) -> NodeStorage:
 def dots_of(storage: NodeStorage) -> dict[object, Dot]:
     dots = storage.engine.tables["x"].distributed
     assert dots is not None
-    return dict(dots.by_key)
+    return dict(dots.items())
 
 
 def test_what_a_start_has_numbered_keeps_its_numbers(tmp_path: Path) -> None:

@@ -148,7 +148,7 @@ class DotLedger:
             for counter, key in enumerate([key for key in one.writes if one.dots.get(key) == SETTLED_HERE], first):
                 if (table, (origin, counter)) in self._changes:
                     raise Violation(f"{self.dot((origin, counter))} settles a conflict: it names another change")
-                parents = filter(None, {*self.incoming[table, key], one.store.distributed.by_key.get(key)})
+                parents = filter(None, {*self.incoming[table, key], one.store.distributed.get(key)})
                 self._made(table, (origin, counter), key, _base(one.writes[key]), parents)
 
     def _made(self, table: int, dot: Dot, key: Key, row: Row | None, parents: Iterable[Dot]) -> None:
@@ -167,7 +167,7 @@ class DotLedger:
             if store.distributed is not None:
                 there = [key for table, key in self._of_row if table == store.definition.id]
                 self._check(node, store, there)
-                for key, dot in store.distributed.by_key.items():
+                for key, dot in store.distributed.items():
                     self._known(node, store, key, dot)
 
     def _known(self, node: int, store: TableStore, key: Key, dot: Dot) -> None:
@@ -231,7 +231,7 @@ def _touched(changes: Changes, dots: Sequence[StoreDots]) -> dict[TableStore, di
 
 def _dots_of(store: TableStore) -> tuple[Mapping[Key, Dot], Mapping[int, int]]:
     assert store.distributed is not None
-    return store.distributed.by_key, store.distributed.vector
+    return store.distributed._by_key, store.distributed.vector
 
 
 def _base(row: Row | None) -> Row | None:

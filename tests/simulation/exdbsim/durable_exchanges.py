@@ -76,7 +76,7 @@ class ReplayLedger(DotLedger):
             for former in self._of_row[table, key]:
                 if former == dot or self._changes[table, former] != change:
                     continue
-                if any(other.tables_by_id[table].distributed.by_key.get(key) == former for other in others):  # type: ignore[union-attr]
+                if any(other.tables_by_id[table].distributed.get(key) == former for other in others):  # type: ignore[union-attr]
                     raise Violation(
                         f"node {node} gives {self.dot(dot)} to a change that others know as {self.dot(former)}: "
                         f"{key!r} became {change.row}"
@@ -97,7 +97,7 @@ class ReplayLedger(DotLedger):
             self._of_row[place].remove(dot)
         super()._changed(node, engine, store, key, former, made_here=made_here)
         if made is not None and made_here:
-            made[place] = store.distributed.by_key[key]  # type: ignore[union-attr]
+            made[place] = store.distributed._by_key[key]  # type: ignore[union-attr]
 
     def _check(self, node: int, store: TableStore, keys: Any) -> None:
         if node not in self._starting:
@@ -330,6 +330,6 @@ class DurableExchanges(ExchangeWorld):
         for life in {life for table in tables.values() for life in table.distributed.vector}:
             table = max(tables.values(), key=lambda one: one.distributed.vector.get(life, 0))
             for key, row in table.rows_at().items():
-                if table.distributed.by_key[key][0] == life:
+                if table.distributed._by_key[key][0] == life:
                     expected[key] = row
         return expected

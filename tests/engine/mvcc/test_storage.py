@@ -1,0 +1,263 @@
+"""The contract of a store. It uses only the storage interface, and compares each read with a dict per version.
+
+To test another store, add its class to `STORES`.
+"""
+
+from operator import itemgetter
+from random import Random
+
+import pytest
+
+from exdbsql import load_dictionary
+from exdbsql.database.database import Database
+from exdbsql.engine.builds.builder import Builder
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.generated_code import define_cached, indented
+from exdbsql.engine.mvcc.index import ALL_GROUPS
+from exdbsql.engine.mvcc.inverted_index import with_companions
+from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.shortcuts import Shortcuts
+from exdbsql.engine.mvcc.storage import View
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import ROWS
+from exdbsql.engine.txn.rebuilds import build_index
+from exdbsql.schema.errors import IntegrityError
+from exdbsql.schema.values.array import Array
+
+DEFAULTS = {name: method for name, method in vars(Shortcuts).items() if not name.startswith("_")}
+STORES = [TableStore, type("WithoutShortcuts", (TableStore,), DEFAULTS)]
+
+DICTIONARY = load_dictionary("""
+    CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer NOT NULL, tags integer[]);
+    CREATE INDEX by_a ON t (a);
+    CREATE INDEX by_both ON t (b, id);
+    CREATE INDEX by_tags ON t USING gin (tags);
+""")
+INDEXES = with_companions(DICTIONARY.table("t"), DICTIONARY)
+TAGS = [Array([tag]) for tag in range(9)]
+KEYS = range(900)
+key_of = itemgetter(0)
+
+
+def changed(rows, writes):
+    return {key: row for key, row in (rows | writes).items() if row is not None}
+
+
+class History:
+    """A store, and the rows and the changed keys of each of its versions."""
+
+    def __init__(self, store_class):
+        self.rng = Random(1)
+        self.store = store_class(DICTIONARY.table("t"), 0)
+        self.rows, self.changes = [changed({}, self.writes(800))], [set()]
+        self.store.load(dict(self.rows[0]))
+        Builder().fill_index(self.store.primary, None, None, may_fail=False)
+        self.commit(self.writes(30))  # an index must also serve the snapshots from before its build
+        indexes = {one.name: build_index(self.store, one, DICTIONARY) for one in INDEXES}
+        self.store.adopt_indexes(indexes)
+        for count in (3, 200):
+            self.commit(self.writes(count))
+
+    def writes(self, count):
+        rng = self.rng
+        values = [None, *[0] * 40, *range(40)]
+        return {
+            key: None if rng.random() < 0.2 else (key, rng.choice(values), rng.randrange(40), rng.choice(TAGS))
+            for key in rng.sample(KEYS, count)
+        }
+
+    def commit(self, writes):
+        version = len(self.rows)
+        self.changes.append({key for key, row in writes.items() if row or key in self.rows[-1]})
+        self.rows.append(changed(self.rows[-1], writes))
+        self.store.apply(self.store, version, writes)
+        self.store.keep_versions(len(writes), lambda: list(range(version)))
+
+    def views(self):
+        """Yield each snapshot with none, few and many own writes, and the rows that it sees."""
+        for snapshot, rows in enumerate(self.rows):
+            for writes in map(self.writes, (0, 4, 60)):
+                view, overlay = View(), Overlay(self.store)
+                overlay.put_many(writes)
+                view.snapshot, view.by_table = snapshot, {self.store: overlay} if writes else {}
+                yield view, changed(rows, writes)
+
+
+@pytest.fixture(params=STORES)
+def history(request):
+    return History(request.param)
+
+
+@pytest.fixture
+def store(history):
+    return history.store
+
+
+def test_each_snapshot_has_its_rows(history, store):
+    writes = history.writes(20)
+    for snapshot, rows in enumerate(history.rows):
+        assert [store.get(key, snapshot) for key in KEYS] == list(map(rows.get, KEYS))
+        for keys in ([], [5, 5], KEYS, list(rows)):
+            assert store.get_many(keys, snapshot) == list(map(rows.get, keys))
+        assert dict(store.rows_at(snapshot)) == rows
+        assert dict(store.rows_at(snapshot, writes)) == changed(rows, writes)
+    assert list(map(store.newest, KEYS)) == store.get_many(KEYS) == list(map(rows.get, KEYS))
+
+
+def test_a_result_outlives_its_snapshot(history, store):
+    rows, keys = store.rows_at(), store.lookup(store.indexes["by_a"], [0])
+    history.commit(dict.fromkeys(KEYS))
+    assert store.prune(None)
+    assert (store.count(), store.version_count(), store.sample(8)) == (0, 0, [])
+    assert dict(rows) == history.rows[3]
+    assert set(keys) == {key for key in rows if rows[key][1] == 0}
+
+
+@pytest.mark.parametrize("count", [0, 5, 300])
+def test_batches_ignore_the_commits_between_them(history, store, count):
+    odd = store.scan(3, lambda rows: [row for row in rows if row[2] % 2], False, key_of)
+    pairs, export = store.scan(3, list, True, key_of), store.export(3, 100)
+    first = [next(odd), next(pairs), next(export)]
+    if count:
+        history.commit(history.writes(count))
+    expected, batches = sorted(history.rows[3].items()), [first[2], *export]
+    assert sorted(sum(odd, first[0])) == [row for _, row in expected if row[2] % 2]
+    assert sorted(sum(pairs, first[1])) == expected
+    assert sorted(pair for batch in batches for pair in zip(*batch, strict=True)) == expected
+    assert max(len(keys) for keys, _ in batches) <= 100
+
+
+def test_changes_are_known_until_they_are_pruned(history, store):
+    assert store.changed_at == 3
+    for snapshot, rows in enumerate(history.rows):
+        for _ in range(40):  # a store may postpone the work
+            store.prune(snapshot)
+        expected = sorted(set().union(*history.changes[snapshot + 1 :]))
+        assert sorted(store.changed_keys(snapshot)) == expected
+        assert store.changed_keys(snapshot, dict.fromkeys(reversed(KEYS))) == expected[::-1]
+        assert [key for key in KEYS if store.changed_since(key, snapshot)] == expected
+        assert dict(store.rows_at(snapshot)) == rows
+
+
+@pytest.mark.parametrize("done", [0, 5, 40])
+def test_an_interrupted_commit_can_be_finished(history, store, done):
+    writes = history.writes(40)
+    store.apply(store, 4, dict(list(writes.items())[:done]))
+    store.apply_again(4, writes)
+    for snapshot, rows in ((3, history.rows[3]), (4, changed(history.rows[3], writes))):
+        assert dict(store.rows_at(snapshot)) == rows
+        assert set(store.lookup(store.indexes["by_a"], [0], snapshot)) == {key for key in rows if rows[key][1] == 0}
+
+
+def test_lookups_are_exact(history, store):
+    for index in (store.primary, store.indexes["by_a"], store.indexes["by_both"]):
+        values = {index.value_of(row) for rows in history.rows for row in rows.values() if row[0] < 200}
+        for snapshot, rows in enumerate(history.rows):
+            found = {key: value for key, row in rows.items() if (value := index.value_of(row)) in values}
+            assert sorted(store.lookup(index, values, snapshot)) == sorted(found)
+            assert all(store.may_contain(index, [value], snapshot) for value in found.values())
+        assert not store.may_contain(index, values.difference(found.values()))
+
+
+def test_a_seek_merges_own_writes(history, store):
+    index = store.indexes["by_a"]
+    for view, rows in history.views():
+        for value in (None, 0, 7, -1):
+            expected = sorted(row for row in rows.values() if row[1] == value)
+            assert sorted(store.seek(view, index, value, False)) == expected
+            assert sorted(store.seek(view, index, value, True)) == [(row[0], row) for row in expected]
+            short = store.seek_short(index, value, 100, view.snapshot, view.by_table)
+            assert short is None or len(set(short) & set(expected)) == len(short) == min(100, len(expected))
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+@pytest.mark.parametrize(("name", "low", "high"), [(None, 50, 200), ("by_a", 3, 20), ("by_both", (3,), (9,))])
+def test_a_range_is_read_in_order(history, store, name, low, high, reverse):
+    index = store.indexes.get(name, store.primary)
+    value_of, bounds = index.value_of, index.order.bounds(low, high, True, False)
+    for view, rows in history.views():
+        expected = sorted(row for row in rows.values() if value_of(row) is not None and low <= value_of(row) < high)
+        (near, far), found = bounds[::-1] if reverse else bounds, []
+        short = store.read_short(index, ALL_GROUPS, near, far, reverse, 9, view.snapshot, view.by_table)
+        while near is not None:
+            batch, near = store.read_range(view, index, near, far, reverse, False, 20, False)
+            found += batch
+        assert sorted(found) == expected
+        assert found == sorted(found, key=value_of, reverse=reverse)
+        assert short is None or list(map(value_of, short)) == list(map(value_of, found[:9]))
+        assert store.count_short(index, ALL_GROUPS, *bounds, view.snapshot, view.by_table) in (None, len(found))
+
+
+def test_a_search_finds_all_matches(history, store):
+    (index,) = (index for index in store.indexes.values() if index.is_inverted)
+    branches = [(index, [(0, index.classes[0].searches["&&"](TAGS[4]))])]
+    for view, rows in history.views():
+        keys = store.search(branches, view.snapshot, view.by_table.get(store), len(KEYS))
+        assert len(keys) == len(set(keys))
+        assert set(keys) >= {key for key, row in rows.items() if 4 in row[3]}
+
+
+def test_estimates_are_near_the_truth(history, store):
+    assert store.count() == len(history.rows[-1])
+    assert all(20 <= (store.distinct(store.indexes[name], 1) or 40) <= 80 for name in ("by_a", "by_both"))
+    assert 10 <= len(store.sample(20)) <= 40
+    assert set(store.sample(20)) <= {row for rows in history.rows for row in rows.values()}
+
+
+def test_a_build_converts_the_rows(history, store):
+    def negated(rows):
+        return {-key: (-key, *row[1:]) for key, row in rows.items()}
+
+    new = type(store)(store.definition, 4)
+    Builder().fill_table(new, store, Conversion(negated, False, IntegrityError), None)
+    assert dict(new.rows_at()) == negated(history.rows[-1])
+
+
+def test_lists_have_the_order_of_the_rows(history, store):
+    for snapshot in range(len(history.rows)):
+        rows = list(store.rows_at(snapshot).values())
+        assert store.cached_columns(snapshot, (ROWS, 0), None, None) in (None, [rows, list(map(key_of, rows))])
+        assert store.scan_short(2, 3, snapshot) in (None, {row[0]: row for row in rows[2:5]})
+
+
+def test_templates_agree_with_the_operations(history, store):
+    def compiled(*lines):
+        return define_cached("run", ["def run(store, index, value, key):", *indented(list(lines))], {})
+
+    row = compiled(f"return {store.row_code('store', 'key')}")
+    taken = compiled(f"return {store.taken_code('index', 'value', 'key')}")
+    lookup = compiled(*store.lookup_code("index", "value", ["return keys"]), "return [] if key is None else [key]")
+    history.commit({0: (0, 77, 0, None)})
+    index = store.indexes["by_a"]
+    for value in (None, 0, 77, -1):
+        keys = store.lookup(index, [value])
+        assert lookup(store, index, value, None) == keys
+        for key in (None, 0, 1):
+            assert taken(store, index, value, key) == any(other != key for other in keys)
+            assert row(store, index, value, key) == store.newest(key)
+
+
+def test_statements_need_no_shortcut(monkeypatch):
+    statements = [
+        "INSERT INTO t SELECT i, nullif(i % 90, 0), i % 7, ARRAY[i % 50] FROM generate_series(1, 600) i RETURNING id",
+        "UPDATE t SET b = 9 WHERE id % 50 = 0 RETURNING id",
+        *(f"SELECT * FROM t WHERE {test}" for test in ("id = 3", "a = 3", "b = 3", "a < 3", "tags && '{3}'")),
+        "SELECT id FROM t WHERE a = 3",
+        "SELECT a FROM t ORDER BY a DESC LIMIT 9",
+        "SELECT id FROM t WHERE b = 3 ORDER BY id LIMIT 4",
+        "SELECT id FROM t WHERE a + b > 30 LIMIT 2",
+        "SELECT count(*) FROM t WHERE a BETWEEN 3 AND 9",
+        "SELECT b, sum(a) FROM t GROUP BY b",
+    ]
+
+    def results():
+        with Database("shortcuts", Engine(DICTIONARY)) as database, database.connect() as connection:
+            connection.autocommit = True
+            return [sorted(connection.execute(sql).fetchall(), key=repr) for sql in statements]
+
+    expected = results()
+    for name, method in DEFAULTS.items():
+        monkeypatch.setattr(TableStore, name, method)
+    assert all(expected)
+    assert results() == expected
