@@ -380,7 +380,7 @@ class _Plans:
 def _loses_short_forms(layout: Layout) -> bool:
     """Whether the text's own plan could have a short form that the plan of its sample lacks."""
     is_short = all(one.count <= _FEW_ROWS for one in layout.lists)
-    return is_short and (layout.has_parameters or any(one.kind == "rows" for one in layout.lists))
+    return is_short and layout.has_parameters
 
 
 def measured(statement: PreparedStatement, txn: Any, parameters: tuple[Any, ...], summary: bool = True) -> list[str]:

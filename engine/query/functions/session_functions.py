@@ -86,7 +86,7 @@ RANDOM_UUID: Final = Function(
     volatility="volatile",
     is_quick=True,
 )
-"""Short forms and streamed queries recognize its template, so a copy under another name is as fast."""
+"""Streamed queries recognize its template, so a copy under another name is as fast."""
 
 FUNCTIONS: Final = [
     RANDOM_UUID,
