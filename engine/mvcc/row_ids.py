@@ -32,7 +32,7 @@ class RowIds:
     def follow(self, stores: "Iterable[TableStore]") -> None:
         """Continue after the highest id in these tables, following recovery of a standalone database."""
         keys = (
-            chain(store._rows, store.distributed.by_key if store.distributed else ())
+            chain(store._rows, store.distributed._by_key if store.distributed else ())
             for store in stores
             if store.key_of is None
         )
