@@ -87,7 +87,7 @@ def read_block(path: Path, name: str) -> str:
 
 def write_block(path: Path, name: str, text: str) -> None:
     read_block(path, name)
-    page = _block(name).sub(lambda _: f"{text.strip()}\n\n", path.read_text(encoding="utf-8"))
+    page = _block(name).sub(lambda _: f"{text.strip()}\n\n", path.read_text(encoding="utf-8"), count=1)
     path.write_text(page, encoding="utf-8")
 
 

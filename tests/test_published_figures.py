@@ -54,6 +54,13 @@ def test_only_a_section_that_succeeds_replaces_its_figures(publish, copy, monkey
     assert publish.read_block(copy / publish.PAGE, "sysbench").endswith(f"{'old' if status else 'new'} figures\n\n")
 
 
+def test_filling_an_empty_block_keeps_the_next_one(publish, tmp_path):
+    page, rest = tmp_path / "page.md", "<!-- end -->\n<!-- b -->\n<!-- end -->\n"
+    page.write_text(f"<!-- a -->\n{rest}")
+    publish.write_block(page, "a", "figures")
+    assert page.read_text() == f"<!-- a -->\nfigures\n\n{rest}"
+
+
 def test_each_benchmark_program_is_a_section_or_listed(publish):
     listed = set(re.findall(r"^\| `(\w+\.py)", (ROOT / publish.PAGE).read_text(encoding="utf-8"), re.MULTILINE))
     sections = {section.command.split()[0] for section in publish.SECTIONS.values()}
