@@ -7,7 +7,7 @@ The cluster treats commands and rows as opaque. :class:`StateMachine` applies th
 
 from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple, Protocol
+from typing import NamedTuple, Protocol
 
 from exdbsql.schema.base.shipment import Progress, TableShipment
 from exdbsql.schema.base.steps import Steps
@@ -28,10 +28,6 @@ class Origin(NamedTuple):
 def transaction_id(origin: Origin) -> str:
     """The name of a proposal for users: node, incarnation in hex, number."""
     return f"{origin.node_id}-{origin.incarnation:x}-{origin.number}"
-
-
-NOT_APPENDED: Final = object()
-"""The outcome of a conditional proposal whose command is not in the log, and never will be."""
 
 
 class Part:

@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable, Collection
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any
 
 from exdbsql.cluster.core.entries import COMMAND, Proposal
 from exdbsql.cluster.features import LOCK_EPOCHS
@@ -15,13 +15,10 @@ from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.locks.sequences import SequenceServer
 from exdbsql.cluster.locks.service import LockService
 from exdbsql.cluster.locks.weak import WeakLocks
-from exdbsql.cluster.replica.lock_epochs import Epoch, with_epoch
+from exdbsql.cluster.replica.lock_epochs import Epoch, locks_lost, with_epoch
 from exdbsql.cluster.state_machine import Origin, SequenceStore
 from exdbsql.cluster.transport.frames import LOCKS
 from exdbsql.schema.errors import ClusterStoppedError, Error
-
-CONDITIONAL_BYTES: Final = 64 * 1024
-"""The largest command that travels in a lock message. It delays the requests behind it."""
 
 
 class NodeLockHost:
@@ -68,24 +65,17 @@ class NodeLockHost:
             transport.turn.selector.post(self.service.send_requests)
 
     def submit(self, command: bytes, locks: CommitLocks) -> int:
-        """Propose a commit together with what it asks of the lock server. Return its number, or 0 if it is refused."""
+        """Propose a commit together with what it asks of the lock server. Return its number."""
         core, client = self._core, self.service.client
         if locks.epoch is not None:
             if locks.has_ended:  # the session may have released its locks
-                return 0
+                raise locks_lost()
             if self.has_epochs():
                 command = with_epoch(locks.epoch, command)
-        if not locks.postponed:
-            origin = locks.origin = Origin(core.id, core.incarnation, self._replica.submit(command))
-            if locks.releases and not locks.has_ended:
-                client.release_after(locks.owner, origin)
-            return origin.number
-        epoch = self.service.epoch
-        if epoch is None or epoch[0] != core.term or len(command) > CONDITIONAL_BYTES:
-            return 0
-        proposal = self._replica.submit_conditional(command)
-        client.commit_if_free(locks.postponed, (core.cluster, core.incarnation, proposal.number, proposal.low, command))
-        return proposal.number
+        origin = locks.origin = Origin(core.id, core.incarnation, self._replica.submit(command))
+        if locks.releases and not locks.has_ended:
+            client.release_after(locks.owner, origin)
+        return origin.number
 
     def append(self, node_id: int, proposal: Message, is_admitted: bool) -> int:
         """Append a conditional proposal or its refusal. The lock table of an earlier term proves nothing."""

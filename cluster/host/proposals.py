@@ -10,7 +10,7 @@ from typing import Final
 
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.replica.replica import Replica
-from exdbsql.cluster.state_machine import NOT_APPENDED, Origin, transaction_id
+from exdbsql.cluster.state_machine import Origin, transaction_id
 from exdbsql.cluster.threads.request_queue import Submission
 from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
@@ -67,9 +67,6 @@ class Proposals:
                 number = self._replica.submit(command) if locks is None else self.submit_locked(command, locks)
             except Error as error:
                 submission.settle(error)
-                continue
-            if not number:
-                submission.settle(NOT_APPENDED)
                 continue
             submission.number = last = number
             waiting[number] = submission.settle

@@ -51,15 +51,13 @@ class SequenceCall(NamedTuple):
 
     Attributes:
         number: the values to draw, or to give back if there is a `ticket`. 0 asks for the position.
-        locks: row locks to take with the values, if they are all free.
-        spaces: the row spaces in which the values are locked too.
+        spaces: the row spaces in which to lock the values, if they are all free.
     """
 
     owner: Owner
     sequence_id: int
     number: int
     ticket: Ticket | None = None
-    locks: Sequence[LockRequest] = ()
     spaces: Sequence[Space] = ()
 
 
@@ -68,7 +66,6 @@ class CommitLocks:
     """What a commit has to do with the locks of its transaction.
 
     Attributes:
-        postponed: locks that the transaction has not taken, and that must be free when the commit enters the log.
         releases: whether the server releases the transaction's locks when it applies the commit.
         epoch: the epoch in which the transaction began to lock, or None if the commit does not depend on its locks.
         has_ended: whether the session has stopped waiting for the commit. Its locks may then be of a later transaction.
@@ -76,7 +73,6 @@ class CommitLocks:
     """
 
     owner: Owner
-    postponed: Sequence[LockRequest] = ()
     releases: bool = True
     epoch: Epoch | None = None
     has_ended: bool = False
@@ -169,17 +165,13 @@ class LockClient:
                 self.on_lost(request)
             self._held = LockTable()
 
-    def commit_if_free(self, requests: Sequence[LockRequest], proposal: Message) -> None:
-        """Send a proposal that depends on free locks. The log has the answer."""
-        self._send((messages.COMMIT_IF_FREE, tuple(map(messages.to_wire, requests)), proposal), True)
-
     def call(self, call: SequenceCall, notify: Callable[[object], object]) -> None:
         """Ask the sequence server. `notify` receives an error, or the answer, the granted locks and their outcome."""
         self._count += 1
         self._calls[call.owner] = self._count, call, notify
         head = (call.owner[1], self._count, call.sequence_id, call.number)
         if call.ticket is None:
-            self._send((messages.DRAW, *head, tuple(map(messages.to_wire, call.locks)), tuple(call.spaces)), True)
+            self._send((messages.DRAW, *head, (), tuple(call.spaces)), True)
         else:
             self._send((messages.GIVE_BACK, *head, call.ticket), True)
 
@@ -316,7 +308,7 @@ class LockClient:
         if position is None:
             notify((drawn, (), GRANTED))
             return
-        requests = (*call.locks, *messages.value_locks(call.owner, call.spaces, drawn.values))
+        requests = tuple(messages.value_locks(call.owner, call.spaces, drawn.values))
         requests[0].notify = lambda outcome: notify(
             outcome if isinstance(outcome, Exception) else (drawn, requests, outcome)
         )

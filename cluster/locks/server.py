@@ -8,8 +8,8 @@ The first strong request for a table asks all nodes for their weak locks on it (
 placeholder lock in its name blocks the request.
 
 A transaction that commits loses its locks when this node applies the commit, so the next holder's grant travels with
-the commit index. A transaction of one statement may take no locks at all. The server then appends its commit only if
-they are free, and later grants name the position of that entry.
+the commit index. A node of release 9c5b04e6 may commit a statement without taking its locks. The server appends that
+commit only if they are free, and later grants name the position of that entry.
 """
 
 from collections import Counter

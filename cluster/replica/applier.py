@@ -21,7 +21,7 @@ from exdbsql.cluster.replica.deduplication import Deduplicator
 from exdbsql.cluster.replica.lock_epochs import EPOCH, NO_EPOCH, locks_lost, split_epoch
 from exdbsql.cluster.replica.outbox import Outbox
 from exdbsql.cluster.replica.outcomes import OutcomeCheck
-from exdbsql.cluster.state_machine import NOT_APPENDED, Origin, StateMachine, transaction_id
+from exdbsql.cluster.state_machine import Origin, StateMachine, transaction_id
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import CommitOutcomeUnknownError, OperationalError, ProtocolError
 
@@ -137,8 +137,7 @@ class Applier:
             if self.stop_index is None and self._is_stopped():
                 self.stop_index = index
         else:
-            result = NOT_APPENDED if entry.number in self._outbox.conditional else None
-            self._settle(entry.node_id, entry.incarnation, entry.number, result)
+            self._settle(entry.node_id, entry.incarnation, entry.number, None)
 
     def _exit(self, entry: Entry, number: int, entered: bool) -> None:
         """Withdraw a barrier call. If the call's own entry arrives later, it is ignored."""
@@ -207,7 +206,7 @@ class Applier:
         id_, incarnation = self._node_id, self._incarnation
         is_over = self.duplicates.is_over(id_, incarnation)
         for number, (kind, _) in list(self._outbox.unsettled.items()):
-            origin, kind = Origin(id_, incarnation, number), COMMAND if number in self._outbox.conditional else kind
+            origin = Origin(id_, incarnation, number)
             if not self.duplicates.settled(origin) or self.agreements.is_waiting(origin):
                 continue
             if is_over and kind != COMMAND:
@@ -225,8 +224,6 @@ class Applier:
         name = transaction_id(origin)
         if status == "committed":
             return None
-        if status == "void" and origin.number in self._outbox.conditional:
-            return NOT_APPENDED
         if status == "void":
             return OperationalError(
                 "the transaction was aborted; the reason is unknown because this node lagged or proposed it too late",

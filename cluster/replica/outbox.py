@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.cluster.core.entries import COMMAND, READ_MARK, Proposal
+from exdbsql.cluster.core.entries import Proposal
 
 BATCH_BYTES: Final = 1 << 20
 
@@ -12,13 +12,11 @@ class Outbox:
 
     Attributes:
         unsettled: number -> (kind, data), for what is proposed and not settled or withdrawn.
-        conditional: those of them that `add_conditional` has numbered.
         next_number: the number that the next proposal gets.
     """
 
     def __init__(self) -> None:
         self.unsettled: dict[int, tuple[int, bytes]] = {}
-        self.conditional: set[int] = set()
         self.next_number = 1
         self._sent_up_to = 0
         self._route = (-1, -1)
@@ -31,12 +29,6 @@ class Outbox:
         self.unsettled[number] = (kind, data)
         return number
 
-    def add_conditional(self, data: bytes) -> Proposal:
-        """Number a command that the caller sends itself. It is never resent: a read mark takes its number instead."""
-        number = self.add(READ_MARK, b"")
-        self.conditional.add(number)
-        return Proposal(COMMAND, number, self._low(), data)
-
     def reserve(self) -> int:
         """A number for an entry that this node appends itself and does not wait for."""
         number = self.next_number
@@ -45,13 +37,11 @@ class Outbox:
 
     def settle(self, number: int) -> bool:
         """Remove a proposal that has an outcome, and return whether it was still awaited."""
-        self.conditional.discard(number)
         return self.unsettled.pop(number, None) is not None
 
     def withdraw(self, number: int) -> bool:
         """Stop proposing it. Whether it surely never left this node."""
-        has_left = number <= self._sent_up_to or number in self.conditional
-        return self.settle(number) and not has_left
+        return self.settle(number) and number > self._sent_up_to
 
     def take(self, route: tuple[int, int], now_ms: int, retry_ms: int) -> list[Proposal]:
         """What is to be sent now along this route (leader, term).
@@ -69,7 +59,7 @@ class Outbox:
             return []
         low, proposals = self._low(), []
         for number in unsettled if resends else range(self._sent_up_to + 1, self.next_number):
-            if resends or (number in unsettled and number not in self.conditional):
+            if number in unsettled:
                 kind, data = unsettled[number]
                 proposals.append(Proposal(kind, number, low, data))
         self._sent_up_to = self.next_number - 1

@@ -193,16 +193,6 @@ class Replica:
         """
         return self._submit(COMMAND, command)
 
-    def submit_conditional(self, command: bytes) -> Proposal:
-        """Like `submit`, but the caller brings the proposal to the leader, for `append_conditional`.
-
-        The outcome is `NOT_APPENDED` if the leader refuses it, or if it is lost: a read mark with the same number then
-        reaches the log first, and only the first entry with a number counts (R4).
-        """
-        self._check_may_submit()
-        self._route_proposals()  # a new route must not resend this one
-        return self._outbox.add_conditional(command)
-
     def append_conditional(self, node_id: int, incarnation: int, proposal: Proposal, is_admitted: bool) -> int:
         """If this node leads, append a conditional proposal or its refusal. Return the position, or 0."""
         core = self.core

@@ -24,7 +24,7 @@ from typing import Any, Final
 from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LOCK_EPOCHS
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
-from exdbsql.cluster.state_machine import NOT_APPENDED, Origin
+from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
 from exdbsql.cluster.threads.fibers import Fibers, holding, within_statement
 from exdbsql.common.forking import let_go
@@ -55,9 +55,7 @@ from exdbsql.replication.state_machine import (
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,
-    ConflictError,
     Error,
-    IntegrityError,
     NoQuorumError,
 )
 from exdbsql.schema.model.table import REPLICATED
@@ -326,18 +324,6 @@ class Replication:
         locks: CommitLocks | None = (
             None if locker is None else locker.for_commit(has_ddl=transaction.catalog is not None)
         )
-        if locks is None or not locks.postponed:
-            self._commit(transaction, sent, locks)
-            return
-        if self._detachment is not None or not goes_through_log(transaction):
-            transaction.rollback()
-            raise _needs_locks()
-        try:
-            self._commit(transaction, sent, locks)
-        except IntegrityError as error:  # a concurrent commit has caused it, so another run may not
-            raise _needs_locks() from error
-
-    def _commit(self, transaction: Transaction, sent: Sent | None, locks: CommitLocks | None) -> None:
         name = commit_ids.current.get()
         is_local = self._detachment is not None or not (goes_through_log(transaction) or sent is not None)
         ahead = None if self.log.early is None else self.log.early.take(transaction)
@@ -384,8 +370,6 @@ class Replication:
                 self.log.early.drop(ahead)
             raise
         outcome = self._submit(command, token, locks)
-        if outcome is NOT_APPENDED:
-            outcome = _needs_locks()
         if outcome is not None and isinstance(outcome, Error):
             self._settle(token, committed=False)
             if self.log.early is not None:  # an entry that has lost its locks does not reach its parts
@@ -460,7 +444,7 @@ class Replication:
         if isinstance(outcome, CommitOutcomeUnknownError):
             self._unknown[outcome.transaction_id] = token
         else:
-            self._settle(token, committed=not (outcome is NOT_APPENDED or isinstance(outcome, Error)))
+            self._settle(token, committed=not isinstance(outcome, Error))
 
     def _settle(self, token: bytes, *, committed: bool) -> None:
         """The outcome is known. `apply` has met it already, unless it never came, or came in another node's snapshot."""
@@ -571,10 +555,6 @@ class Replication:
             prepared = self._prepared.pop(token, None)
             if prepared is not None:
                 self._engine.abort_prepared(prepared)
-
-
-def _needs_locks() -> ConflictError:
-    return ConflictError("another transaction has locked or changed a row of this statement")
 
 
 def goes_through_log(transaction: Transaction) -> bool:

@@ -8,7 +8,6 @@ from exdbsql.cluster.locks.channel import Channel
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import LockTable
-from exdbsql.cluster.replica.outbox import Outbox
 
 
 @pytest.mark.parametrize("seed", [*range(10), 109, 127])
@@ -65,10 +64,8 @@ def reclaims_without_its_commits(self, reclaim=LockClient._reclaim):
     reclaim(self)
 
 
-def resends_without_the_condition(self, data, add=Outbox.add_conditional):
-    proposal = add(self, data)
-    self.unsettled[proposal.number] = proposal.kind, data
-    return proposal
+def forgets_the_rest_after_a_wait(self, rest, notify, outcome):
+    notify(outcome)
 
 
 @pytest.mark.parametrize(
@@ -77,7 +74,7 @@ def resends_without_the_condition(self, data, add=Outbox.add_conditional):
         (LockServer, "_commit_if_free", grants_before_an_unlocked_commit),
         (LockServer, "release_committed", releases_whatever_the_outcome),
         (LockClient, "_reclaim", reclaims_without_its_commits),
-        (Outbox, "add_conditional", resends_without_the_condition),
+        (LockTable, "_go_on", forgets_the_rest_after_a_wait),
     ],
 )
 @pytest.mark.slow

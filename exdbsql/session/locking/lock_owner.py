@@ -220,7 +220,7 @@ class LockOwner:
         """What a replicated commit asks of the lock server. If it succeeds, the caller must end the transaction."""
         releases = len(self._used) > (self._local in self._used) and not (self.verifies or has_ddl)
         if releases or self.epoch is not None:
-            return CommitLocks(self.owner, (), releases, self.epoch)
+            return CommitLocks(self.owner, releases, self.epoch)
         return None
 
     def _acquire(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
@@ -242,15 +242,14 @@ class LockOwner:
     def call_sequence_server(self, cluster: LockCalls, wanted: SequenceCall) -> Any:
         """Return the leader's answer, and keep the locks that come with it. Errors are those of `acquire`."""
         awaited = LockRequest(self.owner, _NO_LOCK, (), PROBE, False)
-        if wanted.locks or wanted.spaces:
+        if wanted.spaces:
             self.active = True
             self._used.add(cluster)
         try:
             call = self._running.shielded(cluster.call, wanted)  # it may run the node's replica
             result: Any = call.result if isinstance(call.result, tuple) else self._wait(cluster, awaited, call)
         except BaseException:
-            for part in (awaited, *wanted.locks):
-                cluster.unlock(part)
+            cluster.unlock(awaited)
             raise
         finally:
             self.awaited = None

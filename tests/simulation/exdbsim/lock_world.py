@@ -4,7 +4,8 @@ With faults, a lock may be lost and certification aborts the loser. Without faul
 commit under a lock aborts, every session makes progress, and no lock remains at the end. That phase begins with an
 orderly change of leader, which must preserve the locks.
 
-Most commits release their locks on the leader. Some sessions take no lock, and commit only if it is free.
+Most commits release their locks on the leader. Some sessions act as those of release 9c5b04e6: they take no lock, and
+commit only if it is free. Some request all their locks in one message.
 """
 
 from functools import partial
@@ -15,16 +16,18 @@ from exdbsim.machine import command
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER
 from exdbsql.cluster.host.lock_host import NodeLockHost
+from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
 from exdbsql.cluster.locks.weak import WeakLocks
-from exdbsql.cluster.state_machine import NOT_APPENDED, Origin
+from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.base.lock_modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED
 
 SPACE = ("row", 1)
 KEYS = (10, 11, 12)
 SESSIONS = 2
 TRANSACTIONS = 4
+REFUSED = object()
 
 
 class SimulatedHost(NodeLockHost):
@@ -38,7 +41,7 @@ class SimulatedHost(NodeLockHost):
         loop = SimpleNamespace(
             replica=node.replica, transport=transport, ended=False, proposals=SimpleNamespace(), schedule_run=list
         )
-        super().__init__(loop, SimpleNamespace(known=dict.fromkeys(range(20), 2)), self.weak)
+        super().__init__(loop, self.weak)
 
 
 class Session:
@@ -101,10 +104,12 @@ class Session:
         if not self.plan:
             self.commit()
             return
-        key, mode = self.plan.pop(0)
-        request = self.pending = LockRequest(self.owner, self.space, {key}, mode, self.world.rng.random() < 0.9)
-        request.notify = partial(self.answered, key, mode)
-        self.service.client.acquire(request)
+        count, waits = self.world.rng.choice([1, 1, 2]), self.world.rng.random() < 0.9
+        wanted, self.plan = self.plan[:count], self.plan[count:]
+        requests = [LockRequest(self.owner, self.space, {key}, mode, waits) for key, mode in wanted]
+        request = self.pending = requests[0]
+        request.notify = partial(self.answered_all, wanted)
+        self.service.client.acquire(*requests)
         if self.world.rng.random() < 0.1:
             self.later(partial(self.time_out, request), 40)
 
@@ -112,15 +117,23 @@ class Session:
         if self.pending is request:
             self.end()
 
+    def answered_all(self, wanted, outcome):
+        for key, mode in wanted[:-1] if outcome == GRANTED else ():
+            self.hold(key, mode)
+        self.answered(*wanted[-1], outcome)
+
+    def hold(self, key, mode):
+        for other in self.world.live_sessions() if self.world.is_strict else ():
+            if other is not self and other.excludes(key, mode) and other.relies_on_locks:
+                raise Violation(f"sessions {self.owner} and {other.owner} both hold key {key}")
+        self.held[key] = mode
+
     def answered(self, key, mode, outcome):
         self.pending = None
         if outcome != GRANTED:
             self.later(self.end)
             return
-        for other in self.world.live_sessions() if self.world.is_strict else ():
-            if other is not self and other.excludes(key, mode) and other.relies_on_locks:
-                raise Violation(f"sessions {self.owner} and {other.owner} both hold key {key}")
-        self.held[key] = mode
+        self.hold(key, mode)
         self.snapshot = self.node.replica.core.applied
         self.later(self.step, self.world.rng.choice([5, 5, 150]))
 
@@ -132,21 +145,37 @@ class Session:
         is_void = not self.postponed and self.world.rng.random() < 0.1
         self.expects_abort = is_void
         data = command(self.key, -100 if is_void else self.snapshot, 0)
-        if self.postponed or self.world.rng.random() < 0.8:
-            number = self.world.hosts[self.node.id].submit(data, CommitLocks(self.owner, self.postponed))
+        if self.postponed:
+            number = self.propose_conditionally(data)
+        elif self.world.rng.random() < 0.8:
+            number = self.world.hosts[self.node.id].submit(data, CommitLocks(self.owner))
         else:
             number = self.node.replica.submit(data)
         if number:
             self.origin = Origin(self.node.id, self.incarnation, number)
             self.world.committing[self.incarnation, number] = self
         else:
-            self.decided(NOT_APPENDED)
+            self.decided(REFUSED)
+
+    def propose_conditionally(self, data):
+        """Send the command in a lock message. Only a retry sends the read mark that has its number."""
+        replica, epoch = self.node.replica, self.service.epoch
+        core, outbox = replica.core, replica._outbox
+        replica._route_proposals()
+        if epoch is None or epoch[0] != core.term or outbox._sent_up_to < outbox.next_number - 1:
+            return 0
+        number = outbox._sent_up_to = replica.submit_read_mark()
+        proposal = (core.cluster, core.incarnation, number, outbox._low(), data)
+        self.service.client._send(
+            (messages.COMMIT_IF_FREE, tuple(map(messages.to_wire, self.postponed)), proposal), True
+        )
+        return number
 
     def decided(self, result):
         """A session commits again under its locks, or takes the locks that it has postponed."""
         postponed, self.postponed = self.postponed, ()
-        if result is NOT_APPENDED and self.origin is not None and self.has_committed:
-            raise Violation(f"the refused commit of session {self.owner} has taken effect")
+        if postponed and result is None and not self.has_committed:
+            result = REFUSED
         if result is not None and (postponed or self.expects_abort):
             self.origin = None
             self.later(self.step, 30)
