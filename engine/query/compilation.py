@@ -16,14 +16,14 @@ from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.change_steps import assigned_columns
-from exdbsql.engine.query.codegen.function import compile_statement, compile_stream
+from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.plan import OutputColumn
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.lexical import Literal, find_literals
 from exdbsql.engine.query.parser.literal_lists import Layout
@@ -96,11 +96,15 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
     count = len(context.literals)
     call, stores = function.call, list(map(database.table, context.tables))
     stream: Callable[[], Run | None] = partial(_stream, bound, database)
+    on_demand: Callable[[], Run | None] = partial(_on_demand, bound, database)
     if depends_on_sizes(bound):
-        again = partial(if_valid, partial(_replanned, _function, source, database, planner))
-        call = ReplanningFunction(call, stores, partial(deeply, again))
-        stream_again = partial(if_valid, partial(_replanned, _stream, source, database, planner))
-        stream = partial(call.sibling, stream, partial(deeply, stream_again))
+
+        def replanned(form: Callable[[BoundStatement, Catalog], Run | None]) -> Callable[[], Run | None]:
+            return partial(deeply, partial(if_valid, partial(_replanned, form, source, database, planner)))
+
+        call = ReplanningFunction(call, stores, replanned(_function))
+        stream = partial(call.sibling, stream, replanned(_stream))
+        on_demand = partial(call.sibling, on_demand, replanned(_on_demand))
 
     def fast_path(compiled: Callable[..., T | None], *arguments: Any) -> Lazy[T]:
         return Lazy(partial(if_valid, partial(compiled, *arguments)))
@@ -130,6 +134,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         call=with_row_locks(call) if locked_tables(context) else call,
         read=fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, database),
         stream=fast_path(stream),
+        on_demand=fast_path(on_demand),
         bounding_stores=fast_path(_bounding_stores, bound, database),
         unbounded_columns=Lazy(partial(unbounded_columns, bound)),
         table_locks=Lazy(
@@ -195,6 +200,11 @@ def _plan_bytes(sql: str, source_length: int, values: int) -> int:
 def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
     run = compile_stream(bound, database) if may_stream(bound, database.dictionary) else None
     return run and with_shortest_reals(run, [column.type for column in bound.columns], is_lazy=True)
+
+
+def _on_demand(bound: BoundStatement, database: Catalog) -> Run | None:
+    acts = bound.kind == "select" and not bound.tables and has_effects(bound.query)
+    return compile_on_demand(bound, database) if acts and not may_stream(bound, database.dictionary) else None
 
 
 def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[TableStore] | None:

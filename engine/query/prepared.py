@@ -64,6 +64,7 @@ class PreparedStatement:
         prepare_typed: plans a text with given parameter types, for a dictionary under which this plan is valid.
         read: the fast path of a small query.
         stream: the streaming form of a query, which returns an iterator.
+        on_demand: the same for a query with effects. An `OpenQuery` runs it.
         bounding_stores: for a query, tables whose cross product is about as large as its result at most.
         unbounded_columns: for a query, the positions at which it may build values of any size.
         table_locks: the weak locks that it takes.
@@ -96,6 +97,7 @@ class PreparedStatement:
     call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
     stream: Lazy[Run] = field(repr=False, default_factory=Lazy)
+    on_demand: Lazy[Run] = field(repr=False, default_factory=Lazy)
     bounding_stores: Lazy[list[TableStore]] = field(repr=False, default_factory=Lazy)
     unbounded_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)

@@ -81,6 +81,7 @@ def _with_parameters(
         generic_converters=tuple(sample.generic_converters[number] for number in numbers),
         call=arranging(sample.call),
         stream=Lazy(lambda: arranging(sample.stream.get())),
+        on_demand=Lazy(lambda: arranging(sample.on_demand.get())),
         read=Lazy(),
         batch=Lazy(),
     )

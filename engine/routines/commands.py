@@ -16,8 +16,6 @@ from exdbsql.schema.types.catalog_types import is_vector
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, TEXT
 
 ROW_COUNT: Final = "row_count"
-NEW_TRANSACTION: Final = "txn = "
-"""The beginning of a line after which another transaction may run."""
 
 _SETTING_FOUND: Final = ("SELECT", "WITH", "VALUES", "TABLE", "INSERT", "UPDATE", "DELETE", "MERGE")
 
@@ -130,7 +128,7 @@ class Commands:
         else:
             count = self.builder.kept(self.run(query, results.changed if is_static else results.counted, True))
         if words == ("SET", "TRANSACTION"):
-            self.builder.add(f"{NEW_TRANSACTION}{self.host}.transaction(txn)")
+            self.builder.add(f"txn = {self.host}.transaction(txn)")
         self.count(count, sets_found=any(word in _SETTING_FOUND for word in words[:1]))
 
     def perform(self, node: nodes.Perform) -> None:
@@ -139,13 +137,13 @@ class Commands:
     def call(self, node: nodes.Call) -> None:
         builder = self.builder
         outputs = builder.kept(self.run(node.query, results.outputs(self.environment.casts, node.variables)))
-        builder.add(f"{NEW_TRANSACTION}{self.host}.transaction(txn)")
+        builder.add(f"txn = {self.host}.transaction(txn)")
         for variable in dict.fromkeys(node.variables.values()):
             with builder.block(f"if {builder.constant(variable)} in {outputs}"):
                 builder.store(Reference(variable), Code(f"{outputs}[{builder.constant(variable)}]"))
 
     def end_transaction(self, node: nodes.EndTransaction) -> None:
-        self.builder.add(f"{NEW_TRANSACTION}{self.host}.end_transaction(commit={node.commits}, chain={node.chains})")
+        self.builder.add(f"txn = {self.host}.end_transaction(commit={node.commits}, chain={node.chains})")
 
     def raise_(self, node: nodes.Raise) -> None:
         builder = self.builder

@@ -16,7 +16,7 @@ from exdbsql.engine.query.ir.expressions import null
 from exdbsql.engine.routines import errors, parts, results
 from exdbsql.engine.routines.builder import Code, tuple_of
 from exdbsql.engine.routines.casts import Typed
-from exdbsql.engine.routines.commands import NEW_TRANSACTION, Commands
+from exdbsql.engine.routines.commands import Commands
 from exdbsql.engine.routines.returns import Returns
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.preemption import give_way
@@ -221,10 +221,10 @@ class ControlFlow:
 
     def _for_query(self, node: nodes.ForQuery) -> None:
         builder, commands, row = self._builder, self._commands, self._builder.module.temporary()
-        count, rows = commands.counted_pair(commands.run(node.query, commands.targets(node.targets).each))
+        count, rows = commands.counted_pair(commands.run(node.query, results.Loop(commands.targets(node.targets))))
         with builder.block(f"if not {count}"):
             commands.store_row(node.targets, rows)
-        with self._loop(f"for {row} in {rows} if {count} else ()", node.label):
+        with self._loop(f"for {row} in {rows}() if {count} else ()", node.label):
             commands.store_row(node.targets, row)
             self.body(node.body)
         commands.set_found(f"{count} > 0")
@@ -235,16 +235,14 @@ class ControlFlow:
         assert cursor.query is not None
         name, has_rows, rows = builder.kept(builder.local(cursor)), builder.kept("False"), builder.module.temporary()
         commands.open(nodes.Open(cursor, cursor.query, cursor.scroll, node.arguments))
-        targets, head = builder.constant(commands.targets([Reference(node.variable)])), len(builder.lines)
-        opened = builder.call(results.cursor_rows, commands.host, "txn", builder.local(cursor), targets, "False")
+        targets = builder.constant(commands.targets([Reference(node.variable)]))
+        opened = builder.call(results.cursor_rows, commands.host, "txn", builder.local(cursor), targets)
         with (
             builder.block(f"with {opened} as {rows}"),
             self._loop(f"for {builder.local(node.variable)} in {rows}", node.label),
         ):
             builder.add(f"{has_rows} = True")
             self.body(node.body)
-        if any(line.lstrip().startswith(NEW_TRANSACTION) for line in builder.lines[head:]):
-            builder.lines[head] = builder.lines[head].replace("False", "True")
         builder.hold(cursor, Code(name))
         commands.set_found(has_rows)
         self._pass_on()

@@ -15,7 +15,7 @@ from exdbsql.engine.routines.casts import RowFunction, function_of, input_at
 from exdbsql.engine.routines.errors import add_context, fail
 from exdbsql.engine.routines.inputs import Environment, Key, Parameters, VisibleVariables, bind_simple, inputs_of
 from exdbsql.engine.routines.narrowing import narrowed
-from exdbsql.engine.routines.results import Finish, ResultRows, SingleValue
+from exdbsql.engine.routines.results import Finish, Loop, ResultRows, SingleValue
 from exdbsql.engine.txn.routine_host import Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
@@ -161,7 +161,7 @@ def _statement(
     is_dynamic = isinstance(variables, Parameters)
     statement = environment.host.prepare(text, variables, read_only=environment.is_read_only, is_dynamic=is_dynamic)
     uses, pick = statement.uses, _picker(statement.uses)
-    is_part_of_statement = isinstance(finish, ResultRows)
+    is_part_of_statement, is_loop = isinstance(finish, ResultRows), isinstance(finish, Loop)
 
     def run_embedded(txn: Transaction, inputs: Row) -> Any:  # `call_stack` knows this name, and `shown`.
         nonlocal uses, pick
@@ -171,7 +171,7 @@ def _statement(
         if finish is None:
             return statement, values
         try:
-            outcome = statement.run(txn, values)
+            outcome = environment.host.loop_rows(txn, statement, values) if is_loop else statement.run(txn, values)
             if is_part_of_statement:
                 return finish(txn, statement, outcome, values)
         except Error as error:

@@ -1,7 +1,8 @@
 """Turns the outcomes of embedded statements into the values of variables and of the routine's result."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from functools import partial
 from itertools import repeat
 from typing import Any
 
@@ -77,22 +78,32 @@ class Targets:
         function = self._cast.function(columns)
         return len(rows), row if function is None else function(txn, row)
 
-    def each(self, txn: Transaction, statement: NestedStatement, rows: list[Row], values: Row) -> tuple[int, Any]:
-        """The number of rows and an iterable of them. Without rows, the second result is that of `first`."""
-        columns = _columns(statement)
-        if not rows:
-            return self.first(txn, columns, rows)
+    def each(self, txn: Transaction, columns: Columns, rows: Iterable[Row]) -> Iterable[Any]:
+        """All rows, converted on demand."""
         if self._cast is None:
-            shape = self._shape_of(columns)
-            return len(rows), (Record(row, shape) for row in rows)
+            return map(Record, rows, repeat(self._shape_of(columns)))
         function = self._cast.function(columns)
-        return len(rows), rows if function is None else (function(txn, row) for row in rows)
+        return rows if function is None else (function(txn, row) for row in rows)
 
     def _shape_of(self, columns: Columns) -> Shape:
         shape = self._shape
         if columns is not shape.attributes and columns != shape.attributes:
             shape = self._shape = Shape(columns)
         return shape
+
+
+class Loop:
+    """The `Finish` of FOR: 1 and a function that starts the iteration, or else `Targets.first` without a row.
+
+    Only the loop itself holds the iterator, so that every way out of the loop closes the query.
+    """
+
+    def __init__(self, targets: Targets) -> None:
+        self._targets = targets
+
+    def __call__(self, txn: Transaction, statement: NestedStatement, rows: Iterable[Row], values: Row) -> Any:
+        columns = _columns(statement)
+        return (1, partial(self._targets.each, txn, columns, rows)) if rows else self._targets.first(txn, columns, [])
 
 
 def into(targets: Targets, node: nodes.Execute, prints_parameters: bool) -> Finish:
@@ -184,20 +195,12 @@ def outputs(casts: Casts, variables: Mapping[int | str, nodes.Variable]) -> Fini
 
 
 @contextmanager
-def cursor_rows(host: RoutineHost, txn: Transaction, name: str, targets: Targets, commits: bool) -> Iterator[Any]:
-    """The records of a FOR loop over a cursor, which is closed afterwards.
-
-    If the loop `commits`, the cursor would not survive, so all rows are read first.
-    """
+def cursor_rows(host: RoutineHost, txn: Transaction, name: str, targets: Targets) -> Iterator[Any]:
+    """The records of a FOR loop over a cursor, which is closed afterwards."""
 
     def records() -> Iterator[Record]:
-        while (fetched := host.fetch(txn, name, "forward", 1))[1]:
+        while (fetched := host.fetch(host.transaction(txn), name, "forward", 1))[1]:
             yield targets.first(txn, *fetched)[1]
 
-    if commits:
-        rows = list(records())
-        host.close_cursor(name)
-        yield rows
-    else:
+    with host.loop_over(name):
         yield records()
-        host.close_cursor(name)

@@ -117,6 +117,9 @@ class _Host:
                 raise not_isolated("a table") from None
             raise
 
+    def loop_rows(self, txn: Any, statement: _Statement, values: tuple[Any, ...]) -> Any:
+        return statement.run(txn, values)
+
     def notice(self, notice: Notice) -> None:
         """No client receives it."""
 

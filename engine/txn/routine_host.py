@@ -4,7 +4,8 @@ A statement asks the host for the compiled form of a routine or trigger. That fu
 the host, which runs them through the statement pipeline. Generated code finds the host in ``txn.given_values.host``.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from exdbsql.engine.mvcc.versions import Row
@@ -151,6 +152,18 @@ class RoutineHost(Protocol):
 
     def caught(self, problem: BaseException) -> Error | None:
         """The error that an exception handler may see, or None if the exception must pass."""
+        ...
+
+    def loop_rows(self, txn: "Transaction", statement: NestedStatement, values: tuple[Any, ...]) -> Iterable[Row] | int:
+        """Like `NestedStatement.run`, but a query with effects runs on demand. A result without rows is false."""
+        ...
+
+    def loop_over(self, name: str) -> AbstractContextManager[None]:
+        """Keep a cursor open during a loop, even beyond COMMIT and ROLLBACK. Close it afterwards."""
+        ...
+
+    def fetched_tables(self) -> Iterable[str]:
+        """The tables of the unfinished queries that cursors and loops run on demand."""
         ...
 
     def open_cursor(

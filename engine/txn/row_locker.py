@@ -30,9 +30,6 @@ class RowLocker(Protocol):
     def ordered(self) -> "OrderedSource | None":
         """The session's source of ordered sequence values, or None if it uses the node's blocks."""
 
-    def begin_statement(self) -> None:
-        """Prepare for the requests of a new statement."""
-
     def lock(self, needs: Sequence[Need], *, waits: bool = True) -> bool:
         """Take locks in one request. Without `waits`, return False if one is busy; earlier ones may stay."""
 

@@ -18,8 +18,10 @@ _FEW_WRITES: Final = 64
 
 
 class StatementStart:
-    """A position in the journal, with its snapshot."""
+    """A position in the journal, with its snapshot. `demand` counts the rows that a cursor has asked for."""
 
+    demand = 0
+    _last_examined: object = None
     _reader: Transaction | None = None
     _written: frozenset[str] = frozenset()
 
@@ -28,11 +30,17 @@ class StatementStart:
         self._journal = txn.open_journal()
         self._start = self._examined = len(self._journal)
 
+    def resume(self, count: int) -> None:
+        """Continue a cursor's query for `count` rows. A rollback may have replaced entries since its last fetch."""
+        self.demand += count
+        if not any(entry is self._last_examined for entry in self._journal[self._examined - 1 : self._examined]):
+            self._examined = self._start
+
     def has_written(self, tables: Collection[str]) -> bool:
         """Whether the statement or its routines have written to one of the tables."""
         if self._examined < len(self._journal):
             self._written |= {overlay.store.name for overlay, _, _ in self._journal.writes_since(self._examined)}
-            self._examined = len(self._journal)
+            self._examined, self._last_examined = len(self._journal), self._journal[-1]
         return not self._written.isdisjoint(tables)
 
     def reader(self, txn: Transaction, tables: Collection[str]) -> Any:

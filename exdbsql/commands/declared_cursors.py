@@ -2,10 +2,10 @@
 
 DECLARE starts the query. If the session streams its results, FETCH computes the rows of a large result. A SCROLL cursor
 stores all rows at once. A cursor with neither SCROLL nor NO SCROLL can move backward while it has the rows that it has
-passed. Every cursor is insensitive.
+passed. Every cursor is insensitive. A query that locks rows or calls volatile routines computes only the fetched rows.
 
 A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
-If its transaction has written, COMMIT stores its remaining rows, so that an error in them undoes the writes.
+COMMIT stores its remaining rows if they have effects, or if an error in them would have to undo writes.
 WHERE CURRENT OF is not supported.
 """
 
@@ -210,7 +210,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         session.plan_query(statement.query, statement.parameters)
     elif session.plan(statement.query, statement.parameters).changes_rows and statement.hold:
         raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
-    shape, first, _, more = session.run(statement.query, statement.parameters)
+    shape, first, _, more = session.open_query(statement.query, statement.parameters)
     backward = statement.scroll is not False
     rows = ResultRows(first or [], more, session.history_bytes if backward else 0)
     if statement.scroll and more is not None:

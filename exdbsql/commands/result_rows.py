@@ -1,14 +1,27 @@
 """Gives cursors and portals access by position to a result that may arrive in batches."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import Final
 
 from exdbsql.common.result import NextPage, Row
+from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import memory_size
 
 _SAMPLE_ROWS: Final = 16
+
+
+@dataclass(frozen=True, slots=True)
+class OnDemand:
+    """The `NextPage` of a query with effects, which computes no row ahead. `fetch` runs it within the session."""
+
+    query: OpenQuery
+    fetch: Callable[[OpenQuery, int], list[Row]]
+
+    def __call__(self, count: int = 1) -> list[Row] | None:
+        return self.fetch(self.query, count) if self.query.has_more else None
 
 
 class ResultRows:
@@ -35,6 +48,11 @@ class ResultRows:
         """Whether the query has neither ended nor failed."""
         return self.more is not None and self.more is not _failed
 
+    @property
+    def query(self) -> OpenQuery | None:
+        """The query, if it runs on demand."""
+        return self.more.query if isinstance(self.more, OnDemand) else None
+
     def load(self, end: int, wanted: int) -> None:
         """Compute the rows before position `end`. At least the last `wanted` of them stay available."""
         try:
@@ -42,7 +60,7 @@ class ResultRows:
                 if self._room is not None and self._room <= 0 and (passed := len(self.kept) - wanted) > 0:
                     del self.kept[:passed]
                     self.start += passed
-                batch = self.more()
+                batch = self.more(min(end, 2**62) - len(self)) if isinstance(self.more, OnDemand) else self.more()
                 if batch is None:
                     self.more = None
                 elif batch:

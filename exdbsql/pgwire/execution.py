@@ -80,11 +80,15 @@ class Execution:
                 finish, self._is_last = self._answer_in_implicit_block, is_last
                 if statement.word in NEEDS_EXPLICIT_BLOCK:
                     check_outside_block(session, statement.text)
+            if portal.limit > 0 and statement.plan is not None and (is_last or not self._block.autocommitting):
+                session.streams.demand = portal.limit
             is_complete = self._executor.run(statement.text, portal.values, portal.is_small, finish, portal)
         except Error as error:
             statement.locate(error)
             self._drop_warning_of_begin(statement)
             raise
+        finally:
+            session.streams.demand = None
         if not is_complete:
             self._send_rest(portal)
 
@@ -140,6 +144,8 @@ class Execution:
             output.add_notices()
         if more is not None:
             portal.rows = ResultRows(rows, more)
+            if portal.cursor is not None:
+                portal.cursor.rows = portal.rows
             session.streams.begin_sending()
             return False
         if portal.limit or portal.cursor is not None:
@@ -188,7 +194,8 @@ class Execution:
         while len(output.buffer) < CHUNK_BYTES:
             streams.check_sending()
             at = portal.position
-            rows.load(min(at + 1, end), 1)
+            wanted = end - at if rows.query else 1
+            rows.load(min(at + wanted, end), wanted)
             if at >= (stop := min(end, len(rows))):
                 streams.end_sending(portal.statement.text)
                 if portal.cursor is not None:

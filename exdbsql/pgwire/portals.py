@@ -75,10 +75,10 @@ class BoundCursor(OpenCursor):
                 "cannot fetch from a portal that returns no rows", sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
             )
         if portal.answer is None:
-            portal.answer = session.run(portal.statement.text, portal.values)
+            portal.answer = session.open_query(portal.statement.text, portal.values)
         self.shape, first, _, more = portal.answer
         if portal.rows is None:
-            portal.rows = ResultRows(first or [], more)
+            portal.rows = self.rows = ResultRows(first or [], more)
         return portal.rows
 
 

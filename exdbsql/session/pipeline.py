@@ -62,7 +62,7 @@ class Pipeline:
     ) -> None:
         self.last_query = ""
         self.running_tables: frozenset[str] = frozenset()
-        self.streams = Streams(guard, timer)
+        self.streams = Streams(guard, timer, locks)
         self._block, self._locks, self._guard, self._running, self._timer = block, locks, guard, guard.running, timer
         self._consistency, self._plans, self._committer, self._utilities = consistency, plans, committer, utilities
         self._database, self._engine, self._controls = locks.database, locks.database.engine, utilities.controls
@@ -104,6 +104,14 @@ class Pipeline:
         finally:
             if not outer:
                 running.started = 0.0
+
+    def open_query(self, sql: str, parameters: Parameters) -> Answer:
+        """Like `run`, for a cursor. In a transaction block, a query with effects computes no row yet."""
+        outer, self.streams.demand = self.streams.demand, None if self._block.autocommitting else 0
+        try:
+            return self.run(sql, parameters)
+        finally:
+            self.streams.demand = outer
 
     def _plan_or_run_utility(self, sql: str, parameters: Parameters) -> PlannedStatement | Answer:
         """Return the plan of a text, or run a statement that has no plan."""
@@ -234,11 +242,16 @@ class Pipeline:
             run, running.command = planned.run, planned.shape.kind
             if not (planned.writes or planned.is_short) and self.streams.is_enabled:
                 run = partial(self.streams.start, planned)
+            if self.streams.demand is not None and planned.shape.kind == "SELECT" and not self._block.modes.replays:
+                run = partial(self.streams.open, planned, run)
             outcome = self._execute(planned, run, values, call)
         finally:
             running.thread, running.command = BUSY, ""
         if not planned.gives_rows:
             return planned.shape, None, outcome, None
+        if type(outcome) is tuple:
+            first, more = outcome
+            return planned.shape, first, len(first), None if self._block.autocommitting else more
         if type(outcome) is RowStream:
             first, outcome.first = outcome.first, []
             return planned.shape, first, -1, outcome.next_batch

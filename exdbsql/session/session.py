@@ -128,7 +128,7 @@ class Session:
         self.check_held = self.settings.check_growth = HeldState(database.engine, block, self.prepared).check_growth
         utilities = Utilities(self, database, block, guard, timer, committer, self.check_held)
         pipeline = self.pipeline = Pipeline(block, locks, guard, timer, self.consistency, plans, committer, utilities)
-        self.streams = pipeline.streams
+        self.streams, self.open_query = pipeline.streams, pipeline.open_query
         self.history_bytes: int | None = None
         self.forecast = Forecast(database, block, plans, self.consistency)
         self.snapshots = SessionSnapshots(database.engine, block)

@@ -6,6 +6,8 @@
    statements, commits and DDL do not affect it. It holds no table locks of its own.
 4. Each batch is cancellable, and has the memory limit of a statement.
 5. The snapshot is released after the last row, after an error, when the answer is dropped and when the session ends.
+
+A query with effects instead runs whole, or as an `OpenQuery` if a cursor or a portal limits its rows.
 """
 
 from collections.abc import Iterator
@@ -16,7 +18,10 @@ from typing import Any, Final
 from weakref import WeakSet
 
 from exdbsql.commands.planning.statement_cache import PlannedStatement
+from exdbsql.commands.result_rows import OnDemand
 from exdbsql.common.result import Row
+from exdbsql.engine.query.functions.reals import with_shortest_reals
+from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.query.replanning import Run
 from exdbsql.engine.txn.detached_reads import SnapshotPin, reader_of
 from exdbsql.engine.txn.transaction import Transaction
@@ -26,6 +31,7 @@ from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import room_behind
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.statement_timer import StatementTimer
 
 BATCH_ROWS: Final = 2000
@@ -117,13 +123,35 @@ class Streams:
 
     Attributes:
         is_enabled: whether an answer may lack rows. Only a caller that fetches the rest may set this.
+        demand: how many rows a cursor or portal wants at first from the next query, or None for all.
         is_sending: whether the current statement is still delivering a stream to the client.
     """
 
-    def __init__(self, guard: ConcurrencyGuard, timer: StatementTimer) -> None:
+    def __init__(self, guard: ConcurrencyGuard, timer: StatementTimer, locks: SessionCoordination) -> None:
+        self.demand: int | None = None
+        self._locks = locks
         self.is_enabled = self.is_sending = False
         self._guard, self._timer = guard, timer
         self._open: WeakSet[RowStream] | None = None
+
+    def open(self, planned: PlannedStatement, whole: Run, transaction: Transaction, values: Any) -> Any:
+        """Return the first `demand` rows of a query with effects and its `OnDemand`, or else the result of `whole`."""
+        if (run := planned.on_demand(transaction, fetches_now=bool(self.demand))) is None:
+            return whole(transaction, values)
+        run = with_shortest_reals(run, [column.type for column in planned.statement.columns or ()], is_lazy=True)
+        query = OpenQuery(transaction, run, values, planned.tables)
+        return query.fetch(self.demand) if self.demand else [], OnDemand(query, self.fetch)
+
+    def fetch(self, query: OpenQuery, count: int) -> list[Row]:
+        """Compute rows of an open query, as a statement or as a part of the running one."""
+        ordered, rows = self._locks.ordered, list[Row]()
+        if self._guard.running.thread <= 0:
+            rows = self._guard.run_cancellable(self.fetch, query, count)
+            self._locks.effects.clear()
+        else:
+            self._locks.settle()
+            rows = query.fetch(count) if ordered is None else ordered.run(None, None, query.fetch, count)
+        return rows
 
     def start(self, planned: PlannedStatement, transaction: Transaction, values: Any) -> list[Row] | RowStream:
         """Run a query. Return all rows if they fit into one batch, or if the query has no streaming form."""

@@ -67,6 +67,15 @@ def compile_stream(bound: BoundStatement, database: Catalog) -> Callable[[Any, t
     return _compiled(module, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
 
 
+def compile_on_demand(bound: BoundStatement, database: Catalog) -> Callable[[Any, tuple[Any, ...]], Any]:
+    """Like `compile_stream`, for a query with effects. An `OpenQuery` runs the function."""
+    assert bound.query is not None
+    module = Module(database, folds=True, defers=True)
+    module.pipelined.analyse(bound, is_fetched=True)
+    use_statement_reads(module, bound)
+    return _compiled(module, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
+
+
 def _compiled(module: Module, result: str) -> CompiledFunction:
     body = _body(module, result)
     head = parameter_lines(module.slots)
@@ -74,7 +83,7 @@ def _compiled(module: Module, result: str) -> CompiledFunction:
         head = ["if type(getcontext()) is not NumericContext:", "    return in_numeric_context(run, txn, p)", *head]
     lines = ["def run(txn, p):", *indented([*head, *body])]
     call = module.function(
-        "run", lines, getcontext=getcontext, NumericContext=NumericContext, in_numeric_context=_in_numeric_context
+        "run", lines, getcontext=getcontext, NumericContext=NumericContext, in_numeric_context=in_numeric_context
     )
     return CompiledFunction(sum(map(len, lines)), partial(module.listing, lines), call)
 
@@ -85,7 +94,8 @@ def with_exact_numerics(variables: Context) -> Context:
     return variables
 
 
-def _in_numeric_context(run: Callable[..., Any], *arguments: Any) -> Any:
+def in_numeric_context(run: Callable[..., Any], *arguments: Any) -> Any:
+    """Call a function in the decimal context of generated code."""
     return with_exact_numerics(copy_context()).run(run, *arguments)
 
 

@@ -58,12 +58,12 @@ class Pipelining:
 
     Attributes:
         spooled: the numbers of the common table expressions whose rows are in a `Spool`.
-        fetched: the locking Limit, if any, of which a cursor returns each row. It locks one batch for each fetch.
+        fetched: the node whose rows a cursor returns. If it is a lock, it takes one batch for each fetch.
     """
 
     def __init__(self) -> None:
         self.spooled: set[int] = set()
-        self.fetched: Limit | None = None
+        self.fetched: Plan | None = None
         self._ctes: dict[int, Plan] = {}
         self._decided: dict[int, bool] = {}
         self._wanted: Expr | None = None
@@ -71,10 +71,18 @@ class Pipelining:
     def __contains__(self, plan: Plan) -> bool:
         return self._decided.get(id(plan), False)
 
-    def analyse(self, bound: BoundStatement) -> None:
-        """Find the nodes of a statement. They are remembered by identity, so the statement must stay alive."""
+    def analyse(self, bound: BoundStatement, *, is_fetched: bool = False) -> None:
+        """Find the nodes of a statement. They are remembered by identity, so the statement must stay alive.
+
+        With `is_fetched`, the reader of the result may stop at any row.
+        """
         self._ctes = {number: part for number, part in bound.tables if isinstance(part, Plan)}
         nodes = list(walk(evaluated_parts(bound) if bound.changes else bound.query))
+        if is_fetched and (root := bound.query) is not None:
+            self._visit(root)
+            while isinstance(root, (Cut, With)):
+                root = root.child if isinstance(root, Cut) else root.body
+            self.fetched = root
         for node in nodes:
             self._wanted = node.limit if isinstance(node, Limit) else None
             if isinstance(node, With):
@@ -91,6 +99,7 @@ class Pipelining:
         if sum(node in self for node in nodes if isinstance(node, (Derived, CteScan))) > _MOST_SUBQUERIES:
             self._decided.clear()
             self.spooled.clear()
+            self.fetched = None
 
     def on_demand(self, source: Plan) -> None:
         """After `analyse`, also pipeline the source of a change that takes its rows one by one."""

@@ -97,9 +97,9 @@ def _current_function(txn: "Transaction", queued: CompiledTrigger) -> TriggerFun
 
 
 def check_not_in_use(txn: "Transaction", tables: Collection[str], command: str) -> None:
-    """Raise OperationalError 55006 if a running statement changes one of the tables, or it has deferred events."""
+    """Raise OperationalError 55006 if a change or an open query uses one of the tables, or it has deferred events."""
     for name in tables:
-        if name in txn.changing:
+        if name in _active_tables(txn):
             reason = "it is being used by active queries in this session"
         elif txn.deferred_events is not None and name in txn.deferred_events.relations:
             reason = "it has pending trigger events"
@@ -108,10 +108,15 @@ def check_not_in_use(txn: "Transaction", tables: Collection[str], command: str) 
         raise OperationalError(f'cannot {command} "{bare_name(name)}" because {reason}', sqlstate=OBJECT_IN_USE)
 
 
+def _active_tables(txn: "Transaction") -> list[str]:
+    host = txn.given_values.host
+    return [*txn.changing, *(() if host is None else host.fetched_tables())]
+
+
 def check_definitions_kept(txn: "Transaction", before: Dictionary) -> None:
     """After DDL, apply `check_not_in_use` to the tables that it has changed."""
     after = txn.dictionary
-    for name in (*txn.changing, *(txn.deferred_events.relations if txn.deferred_events else ())):
+    for name in (*_active_tables(txn), *(txn.deferred_events.relations if txn.deferred_events else ())):
         if (table := before.tables.get(name)) is None:
             continue
         states = {one.name: one.firing for one in after.triggers.get(name, ())}

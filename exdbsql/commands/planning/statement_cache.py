@@ -154,6 +154,13 @@ class PlannedStatement:
         self.writes_temporary = written is not None and dictionary.tables[written].is_temporary
         self.writes_replicated = written is not None and dictionary.tables[written].kind is TableKind.REPLICATED
 
+    def on_demand(self, transaction: Transaction, *, fetches_now: bool) -> Callable[..., Any] | None:
+        """The function for an `OpenQuery`, or None if the statement runs whole, as an optimistic locking query does."""
+        if self.changes_rows and not transaction.takes_locks:
+            return None
+        has_one_row = fetches_now and self.statement.bounding_stores.get() == []
+        return None if has_one_row else self.statement.on_demand.get()
+
     def with_literals(self, bound: Bound) -> "PlannedStatement":
         """The same for another text, which differs in its literals alone."""
         other = PlannedStatement.__new__(PlannedStatement)

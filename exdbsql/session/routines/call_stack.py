@@ -6,7 +6,7 @@ of the calling statement.
 
 from collections.abc import Callable, Mapping, Sequence
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.mvcc.versions import Row
@@ -16,9 +16,7 @@ from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.recursion import in_new_segment
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.types.sql_types import SqlType
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
+from exdbsql.session.routines.context import RoutineSession
 
 MAX_DEPTH: Final = 1000
 """How many routines may be running within each other."""
@@ -69,13 +67,13 @@ class CallStack:
         handlers: the number of open exception blocks.
     """
 
-    def __init__(self, session: "Session") -> None:
+    def __init__(self, session: RoutineSession) -> None:
         self.top = root = Activation()
         root.caller, root.depth, root.is_volatile, root.running = None, 0, False, "statement"
         session.block.has_outer_statement = self.has_outer_statement
         self.unused: Transaction | None = None
         self.handlers = 0
-        self._session, self._locks = session, session.coordination
+        self._session, self._block, self._locks = session, session.block, session.coordination
 
     def run(self, activation: Activation, function: Callable[..., Any], txn: Transaction, inputs: Sequence[Any]) -> Any:
         """Call the function of a routine."""
@@ -112,6 +110,24 @@ class CallStack:
                 txn.keeps_versions = pinned[0]
                 if txn.snapshot != pinned[1] and len(txn.open_journal()) == pinned[3]:
                     txn.snapshot, txn.position = pinned[1:3]
+
+    def fetching(self, work: Callable[[Any], Any], argument: object) -> Any:
+        """Run `work`, which continues an open query, as a statement of the innermost routine."""
+        activation = self.top
+        try:
+            activation.running = "FETCH"
+            return work(argument)
+        finally:
+            activation.running = None
+
+    def use_block(self, txn: Transaction) -> None:
+        """Prepare for work on the session's transaction block, which a replay cannot repeat."""
+        if txn.former is not None:
+            raise ConflictError("a concurrent transaction changed the statements that a routine executes")
+        self._block.locks.settle()
+        self._block.transaction, self.unused = txn, None  # an autocommit statement has not entered it there
+        if txn.log is not None and (not txn.log or txn.log[-1] is not None):
+            txn.log.append(None)
 
     def wants_snapshot(self, txn: Transaction) -> bool:
         """Under READ COMMITTED, whether the next statement takes a new snapshot. Optimistic DDL must keep its own.

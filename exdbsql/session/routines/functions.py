@@ -2,15 +2,13 @@
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.commands.configuration.settings import Values
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.routines import Routine
-from exdbsql.session.routines.call_stack import NO_TABLES, STATEMENT_FRAMES, Activation, Tables
-
-if TYPE_CHECKING:
-    from exdbsql.session.routines.host import SessionHost
+from exdbsql.session.routines.call_stack import NO_TABLES, STATEMENT_FRAMES, Activation, CallStack, Tables
+from exdbsql.session.routines.context import RoutineSession
 
 _KEPT_PATHS: Final = 8
 
@@ -24,14 +22,15 @@ class SessionFunction:
 
     def __init__(
         self,
-        host: "SessionHost",
+        session: RoutineSession,
+        stack: CallStack,
         routine: Routine,
         compiled: Callable[[], Callable[..., Any]],
         owner: Callable[[], str],
     ) -> None:
         self.routine = routine
         self.is_plain = not (routine.settings or routine.is_security_definer)
-        self._host, self._run, self._plans = host, host.stack.run, host.session.plans
+        self._settings, self._stack, self._run, self._plans = session.settings, stack, stack.run, session.plans
         self._compile, self._owner = compiled, owner
         self._is_volatile = routine.volatility == "volatile"
         self._function: Callable[..., Any] = self._call_compiled
@@ -75,12 +74,12 @@ class SessionFunction:
 
     def _with_settings(self, txn: Transaction, work: Callable[[], Any]) -> Any:
         """Apply the SET clauses during a call. A SET without LOCAL in the routine outlasts it."""
-        settings = self._host.session.settings
+        settings = self._settings
         before, names = settings.values, {name for name, _ in self.routine.settings}
         if "session_authorization" in names:
             names.add("role")
         if "role" in names:  # A replay has its own copy of the roles.
-            self._host.use_block(txn)
+            self._stack.use_block(txn)
         copy = txn.given_values.settings if txn.former is not None else None  # which a replayed statement reads
         copied = {name: copy.get(name) for name in names} if copy else {}
         try:

@@ -1,14 +1,15 @@
 """The :class:`~exdbsql.engine.txn.routine_host.RoutineHost` of a session."""
 
 import itertools
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from decimal import Overflow
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.commands.declared_cursors import ALL, Close, Fetch, OpenCursor, run_cursor, turned
 from exdbsql.commands.planning.statement_cache import read_refused
-from exdbsql.commands.result_rows import ResultRows
+from exdbsql.commands.result_rows import OnDemand, ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
@@ -41,14 +42,13 @@ from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.routines.call_stack import Activation, CallStack, too_deep
+from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.routines.functions import SessionFunction
+from exdbsql.session.routines.loops import LoopRows
 from exdbsql.session.routines.non_volatile import NonVolatilePlan
 from exdbsql.session.routines.statements import NestedPlan
 from exdbsql.session.routines.utilities import NestedUtility, columns_of
 from exdbsql.session.transactions.commits import Committer
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
 
 _KEPT_FUNCTIONS: Final = 1000
 
@@ -57,13 +57,15 @@ class SessionHost:
     """Gives routines what they need of their session."""
 
     def __init__(
-        self, session: "Session", database: SessionOwner, guard: ConcurrencyGuard, committer: Committer
+        self, session: RoutineSession, database: SessionOwner, guard: ConcurrencyGuard, committer: Committer
     ) -> None:
         self.session, self.database, self.guard, self.stack = session, database, guard, CallStack(session)
         self._block, self._committer = session.block, committer
         self._functions: dict[RoutineCall | TriggerCall, SessionFunction] = {}
         self._by_identity: dict[int, tuple[object, SessionFunction]] = {}
         self._portals = itertools.count(1)
+        self._loops: list[LoopRows] = []
+        self._looped_cursors: list[OpenCursor] = []
 
     # Routines
 
@@ -95,7 +97,9 @@ class SessionHost:
         routine = call.routine if isinstance(call, RoutineCall) else self._trigger_routine(call)
         function = self._functions.get(call)
         if function is None or function.routine is not routine:
-            function = SessionFunction(self, routine, partial(self._compile, call), partial(self._owner, routine))
+            function = SessionFunction(
+                self.session, self.stack, routine, partial(self._compile, call), partial(self._owner, routine)
+            )
         self._functions[call], self._by_identity[id(call)] = function, (call, function)
         return function
 
@@ -177,15 +181,6 @@ class SessionHost:
             query = NestedPlan(self.session, self.stack, control.query, variables, False)
         return NestedUtility(self, sql, control, query, read_only=read_only, is_dynamic=is_dynamic)
 
-    def use_block(self, txn: Transaction) -> None:
-        """Prepare for work on the session's transaction block, which a replay cannot repeat."""
-        if txn.former is not None:
-            raise ConflictError("a concurrent transaction changed the statements that a routine executes")
-        self._block.locks.settle()
-        self._block.transaction, self.stack.unused = txn, None  # an autocommit statement has not entered it there
-        if txn.log is not None and (not txn.log or txn.log[-1] is not None):
-            txn.log.append(None)
-
     def notice(self, notice: Notice) -> None:
         """Queue a message for the client. A replayed statement has sent it already."""
         if not self._block.is_replaying:
@@ -223,7 +218,7 @@ class SessionHost:
             and self._block.modes.isolation == READ_COMMITTED
         ):
             return None  # PostgreSQL has no such error at this level, and a new attempt may succeed.
-        self.session.redact(problem)
+        self.session.plans.redact(problem)
         return problem
 
     def transaction(self, txn: Transaction) -> Transaction:
@@ -238,6 +233,7 @@ class SessionHost:
         if activation.subtransactions:
             what = "commit" if commit else "roll back"
             raise OperationalError(f"cannot {what} while a subtransaction is active", sqlstate="2D000")
+        self._complete_loops()
         modes = Modes(block.modes.isolation_name, block.modes.read_only)
         running.shield()
         if commit:
@@ -269,7 +265,35 @@ class SessionHost:
         self._block.locks.check_cancelled()
         return transaction
 
-    # Cursors
+    # Loops and cursors
+
+    def loop_rows(self, txn: Transaction, statement: NestedStatement, values: tuple[Any, ...]) -> Iterable[Row] | int:
+        """Like `NestedStatement.run`, but a query with effects runs on demand."""
+        query = statement.open(txn, values, fetches_now=True) if isinstance(statement, NestedPlan) else None
+        return statement.run(txn, values) if query is None else LoopRows(query, self.stack, self._loops)
+
+    @contextmanager
+    def loop_over(self, name: str) -> Iterator[None]:
+        """Keep a cursor open during a loop, even beyond COMMIT and ROLLBACK. Close it afterwards."""
+        self._looped_cursors.append(self._block.cursors[name])
+        try:
+            yield
+        finally:
+            self._looped_cursors.pop()
+            self._block.cursors.pop(name, None)
+
+    def _complete_loops(self) -> None:
+        """Before the transaction ends, compute the remaining rows of the running loops."""
+        for loop in self._loops:
+            loop.load(ALL)
+        for cursor in self._looped_cursors:
+            self.stack.fetching(partial(cursor.rows.load, ALL), ALL)
+            cursor.hold = cursor.held = True
+
+    def fetched_tables(self) -> Iterable[str]:
+        """The tables of the unfinished queries that cursors and loops run on demand."""
+        queries = [one.rows.query for one in self._block.cursors.values()] + [one.query for one in self._loops]
+        return {name for query in queries if query is not None and query.has_more for name in query.tables}
 
     def open_cursor(
         self,
@@ -279,7 +303,7 @@ class SessionHost:
         values: tuple[Any, ...],
         scroll: bool | None,
     ) -> str:
-        """Open a cursor of the session, and return its name. All its rows are computed now."""
+        """Open a cursor of the session, and return its name. A query without effects is computed now."""
         cursors = self._block.cursors
         if name in cursors:
             raise ProgrammingError(f'cursor "{name}" already in use', sqlstate=states.DUPLICATE_CURSOR)
@@ -287,8 +311,9 @@ class SessionHost:
             raise ProgrammingError(
                 f"cannot open {statement.tag} query as cursor", sqlstate=states.INVALID_CURSOR_DEFINITION
             )
-        self.use_block(txn)
-        rows = statement.run(txn, values)
+        self.stack.use_block(txn)
+        query = statement.open(txn, values, fetches_now=False) if isinstance(statement, NestedPlan) else None
+        rows = statement.run(txn, values) if query is None else []
         assert isinstance(statement, (NestedPlan, NestedUtility))
         if not isinstance(rows, list):
             raise ProgrammingError(
@@ -296,18 +321,21 @@ class SessionHost:
             )
         while name is None or name in self._block.cursors:
             name = f"<unnamed portal {next(self._portals)}>"
-        self._block.cursors[name] = OpenCursor(statement.sql, statement.shape, ResultRows(rows), scroll is not False)
+        result = ResultRows(rows, query and OnDemand(query, self.session.pipeline.streams.fetch), None)
+        self._block.cursors[name] = OpenCursor(statement.sql, statement.shape, result, scroll is not False)
         self._block.locks.effects.append(lambda: self._block.cursors.pop(name, None))
         return name
 
     def fetch(self, txn: Transaction, name: str, direction: str, count: int | None) -> tuple[Columns, list[Row]]:
         """Move a cursor, and return the rows on the way."""
-        self.use_block(txn)
+        self.stack.use_block(txn)
         if (cursor := self._block.cursors.get(name)) is not None:
             self._block.locks.effects.append(partial(setattr, cursor, "position", cursor.position))
         count = ALL if count is None else count
         how = turned(direction, count) if direction in ("forward", "backward") else (direction, count)
-        shape, rows, _, _ = self.guard.reentered(partial(run_cursor, self.session, Fetch(name, *how)))
+        shape, rows, _, _ = self.stack.fetching(
+            self.guard.reentered, partial(run_cursor, self.session, Fetch(name, *how))
+        )
         return columns_of(shape) or (), rows or []
 
     def close_cursor(self, name: str) -> None:

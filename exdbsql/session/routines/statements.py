@@ -1,13 +1,14 @@
 """The queries and changes of routines. They take the steps of :mod:`exdbsql.session.pipeline`, up to the run."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.commands.planning.procedures import plan_do
 from exdbsql.commands.planning.statement_cache import PlannedStatement, StatementCache
 from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.catalog import definitions_in_force
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.txn.routine_host import Columns, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
@@ -17,9 +18,7 @@ from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
+from exdbsql.session.routines.context import RoutineSession
 
 
 class NestedPlan:
@@ -33,7 +32,7 @@ class NestedPlan:
 
     def __init__(
         self,
-        session: "Session",
+        session: RoutineSession,
         stack: CallStack,
         sql: str,
         variables: Variables,
@@ -123,6 +122,15 @@ class NestedPlan:
         finally:
             activation.running = locks.repeated = None
             activation.subtransactions -= self._is_dynamic
+
+    def open(self, txn: Transaction, values: tuple[Any, ...], *, fetches_now: bool) -> OpenQuery | None:
+        """Open a query with effects. Return None if the statement must `run` instead."""
+        if self._read_only or self.plan().on_demand(txn, fetches_now=fetches_now) is None:
+            return None
+        planned = self._before_run(txn)
+        if len(values) != len(self.uses) or (run := planned.statement.on_demand.get()) is None:
+            return None
+        return OpenQuery(txn, run, planned.literals + self.with_tables(values), planned.tables)
 
     def _before_run(self, txn: Transaction) -> PlannedStatement:
         """Take the table locks and the snapshot, and return the plan that is valid for them."""

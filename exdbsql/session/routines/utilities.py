@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, Protocol, cast
 
 from exdbsql.commands.cluster_statements import AlterCluster
 from exdbsql.commands.copy.statement import Copy
@@ -19,6 +19,7 @@ from exdbsql.commands.syntax.control import (
     Discard,
     Exchange,
     Listen,
+    Modes,
     Notify,
     Release,
     Rollback,
@@ -41,10 +42,11 @@ from exdbsql.schema.model.access import denied
 from exdbsql.schema.model.ddl_statements import CreateDatabase, DropDatabase
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.owner import SessionOwner
+from exdbsql.session.routines.call_stack import CallStack
+from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.routines.statements import NestedPlan
-
-if TYPE_CHECKING:
-    from exdbsql.session.routines.host import SessionHost
 
 _TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
 
@@ -52,6 +54,15 @@ _TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, R
 def columns_of(shape: Shape) -> Columns | None:
     """The names and types of a result."""
     return None if shape.columns is None else tuple((one.name, one.sql_type or TEXT) for one in shape.columns)
+
+
+class _Host(Protocol):
+    session: RoutineSession
+    database: SessionOwner
+    guard: ConcurrencyGuard
+    stack: CallStack
+
+    def begin_with(self, txn: Transaction, modes: Modes) -> bool: ...
 
 
 class NestedUtility:
@@ -64,7 +75,7 @@ class NestedUtility:
 
     def __init__(
         self,
-        host: "SessionHost",
+        host: _Host,
         sql: str,
         control: Control | None,
         query: NestedPlan | None,
@@ -108,7 +119,7 @@ class NestedUtility:
         host = self._host
         activation, guard, block = host.stack.top, host.guard, host.session.block
         block.locks.check_cancelled()
-        host.use_block(txn)
+        host.stack.use_block(txn)
         block.locks.effects += (
             block.definitions_changed,
             partial(host.session.settings.go_back, host.session.settings.values),

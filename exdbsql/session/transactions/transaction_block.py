@@ -249,9 +249,9 @@ class TransactionBlock:
         return {name: cursor for name, cursor in self.cursors.items() if cursor.held} if self.cursors else self.cursors
 
     def cursors_to_complete(self) -> list[OpenCursor]:
-        """The cursors WITH HOLD whose remaining rows COMMIT must compute, because an error must undo the writes."""
+        """The cursors WITH HOLD whose remaining rows COMMIT must compute, for their effects or their errors."""
         pending = [one for one in self.cursors.values() if one.hold and not one.held and one.rows.is_pending]
-        return pending if pending and self.has_writes else []
+        return pending if pending and (self.has_writes or any(one.rows.query for one in pending)) else []
 
     def _close_cursors(self) -> None:
         """Those WITH HOLD stay."""

@@ -1,0 +1,63 @@
+"""Runs a query with effects on demand, for a cursor or a loop.
+
+Its scans read the tables as they were when it was opened. Its locks and volatile calls belong to the statement that
+fetches the row, and a rollback undoes them with that statement. It cannot outlive its transaction.
+"""
+
+from collections.abc import Collection, Iterator
+from functools import partial
+from itertools import islice
+from typing import Any
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.codegen.function import in_numeric_context
+from exdbsql.engine.query.runtime.pipelines import in_turn
+from exdbsql.engine.query.runtime.row_locks import Run, with_row_locks
+from exdbsql.engine.txn.detached_reads import SnapshotPin
+from exdbsql.engine.txn.statement_start import StatementStart
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
+
+
+class OpenQuery:
+    """A run of `PreparedStatement.on_demand`.
+
+    Attributes:
+        tables: the names of the tables that it reads.
+        has_more: whether further rows may follow.
+    """
+
+    def __init__(self, txn: Transaction, run: Run, values: tuple[Any, ...], tables: Collection[str]) -> None:
+        self._pin = SnapshotPin(txn._database, txn.snapshot)
+        self.tables, self.has_more = tables, True
+        self._txn, self._start = txn, StatementStart(txn)
+        self._rows: Iterator[Row] | None = in_turn(partial(run, txn, values))
+        self._pin.hold()
+
+    def fetch(self, count: int) -> list[Row]:
+        """Compute the next `count` rows, or the rest. Raises 55000 if the query is running, or has failed or ended."""
+        txn, rows, self._rows = self._txn, self._rows, None
+        if rows is None or not txn.is_open:
+            raise OperationalError("the cursor cannot be run", sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
+        outer, txn.statement_start = txn.statement_start, self._start
+        try:
+            self._start.resume(count)
+            batch: list[Row] = in_numeric_context(_take, txn, (rows, count))
+        finally:
+            txn.statement_start = outer
+        self._rows = rows
+        if len(batch) < count:
+            self.close()
+        return batch
+
+    def close(self) -> None:
+        """Release the snapshot and the query's memory."""
+        self.has_more, self._rows = False, None
+        self._pin.release()
+
+    def __del__(self) -> None:
+        self._pin.release()
+
+
+_take = with_row_locks(lambda txn, arguments: list(islice(*arguments)))
