@@ -144,9 +144,9 @@ class Streams:
 
     def fetch(self, query: OpenQuery, count: int) -> list[Row]:
         """Compute rows of an open query, as a statement or as a part of the running one."""
-        ordered, rows = self._locks.ordered, list[Row]()
+        ordered = self._locks.ordered
         if self._guard.running.thread <= 0:
-            rows = self._guard.run_cancellable(self.fetch, query, count)
+            rows: list[Row] = self._guard.run_cancellable(self.fetch, query, count)
             self._locks.effects.clear()
         else:
             self._locks.settle()

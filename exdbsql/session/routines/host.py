@@ -321,7 +321,7 @@ class SessionHost:
             )
         while name is None or name in self._block.cursors:
             name = f"<unnamed portal {next(self._portals)}>"
-        result = ResultRows(rows, query and OnDemand(query, self.session.pipeline.streams.fetch), None)
+        result = ResultRows(rows, OnDemand(query, self.session.pipeline.streams.fetch) if query else None, None)
         self._block.cursors[name] = OpenCursor(statement.sql, statement.shape, result, scroll is not False)
         self._block.locks.effects.append(lambda: self._block.cursors.pop(name, None))
         return name

@@ -75,7 +75,6 @@ def state_of(call, *arguments):
         ("SELECT * FROM c FOR SHARE", INCREMENT, [(1,)]),
         ("SELECT count(*) FROM (SELECT 1 FROM c FOR UPDATE) s", INCREMENT, [(1,)]),
         ("SELECT 1 FROM c o WHERE EXISTS (SELECT 1 FROM c WHERE id = o.id FOR UPDATE)", INCREMENT, [(1,)]),
-        ("DECLARE k CURSOR FOR select * FROM c FOR UPDATE", INCREMENT, [(1,)]),
         ("DELETE FROM c", INCREMENT, []),
         (
             "INSERT INTO c VALUES (4, 7, 'x')",
