@@ -105,6 +105,20 @@ FLOWS = {
     ),
     "bad format": (parse("SELECT $1") + bind(b"x", code=2) + SYNC, "1 E:22023 ZI"),
     "bad encoding": (query("SELECT '\udcff'") + parse("SELECT $1") + bind(b"\0") + SYNC, "E:22021 ZI 1 E:22021 ZI"),
+    "calls on demand": (
+        query("CREATE TEMP SEQUENCE n")
+        + (parse("SELECT nextval('n') FROM generate_series(1, 9)") + bind() + execute(1) + SYNC)
+        + (bind() + execute(1) + execute(2) + SYNC)
+        + query("SELECT nextval('n')"),
+        "C ZI 1 2 D:1 s ZI 2 D:2 s D:3 D:4 s ZI T D:5 C ZI",
+    ),
+    "locks on demand": (
+        query("INSERT INTO w SELECT generate_series(1, 6); BEGIN")
+        + (parse("SELECT a FROM w ORDER BY a FOR UPDATE") + bind(portal="p") + execute(2, "p") + SYNC)
+        + query("DELETE FROM w WHERE a = 3; FETCH p")
+        + (execute(0, "p") + SYNC),
+        "C C ZT 1 2 D:1 D:2 s ZT C T D:4 C ZT D:5 D:6 C ZT",
+    ),
     "suspension": (
         parse("VALUES (1), (2)") + bind() + execute(1) * 3 + SYNC + execute() + SYNC,
         "1 2 D:1 s D:2 s C ZI E:34000 ZI",
