@@ -200,7 +200,7 @@ def test_savepoints(db: Database) -> None:
 
 def test_read_only(db: Database) -> None:
     with pytest.raises(OperationalError) as caught:
-        db.begin(read_only=True).delete(db.tables["t"], 1)
+        writing(db.begin(read_only=True)).delete(db.tables["t"], 1)
     assert caught.value.sqlstate == "25006"
 
 

@@ -177,7 +177,7 @@ def test_a_trigger_does_not_reject_a_stale_row(s):
     assert answer() == [(4,)]
 
 
-def test_a_nested_rerun_takes_no_sequence_value_of_an_earlier_statement(s):
+def test_a_nested_wait_takes_no_sequence_value_of_an_earlier_statement(s):
     s.run(s.one, "BEGIN", "UPDATE c SET n = 1 WHERE id = 1")
     s.run(s.two, "BEGIN")
     body = "INSERT INTO item (n) VALUES (0); UPDATE c SET n = nextval('item_id_seq') WHERE id = 1; INSERT INTO item (n) VALUES (0)"

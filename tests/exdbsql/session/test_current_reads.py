@@ -145,7 +145,7 @@ def test_roles_grants_and_databases(tmp_path, monkeypatch):
         after(made, "CREATE DATABASE shop", lambda: connect(made, database="shop")).close()
 
 
-def test_a_reread_after_a_lock_wait_sees_the_commits_of_that_time(made):
+def test_a_lock_wait_renews_only_the_locked_row(made):
     with connect(made) as con, closing(made.connect(0)) as holder, ThreadPoolExecutor(1) as pool:
         con.execute("INSERT INTO t VALUES (1, 'a'), (2, 'b')")
         eventually(lambda: len(holder.execute("TABLE t").fetchall()) == 2)  # Its reads are local.
@@ -158,7 +158,8 @@ def test_a_reread_after_a_lock_wait_sees_the_commits_of_that_time(made):
         with held_up(made, LAGGING), closing(made.connect(0)) as other:
             other.execute("UPDATE t SET name = '!' WHERE id = 2")
             holder.commit()
-        assert result.result(DEADLINE_S) == [("held!",)]
+        assert result.result(DEADLINE_S) == [("heldb",)]
+        assert con.execute("SELECT name FROM t WHERE id = 2").fetchall() == [("!",)]
         con.execute("DELETE FROM t")
 
 

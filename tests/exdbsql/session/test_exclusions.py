@@ -7,7 +7,6 @@ import pytest
 
 import exdbsql
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
-from tests.row_writes import writing
 from waiting import DEADLINE_S, eventually
 
 BOOK = "INSERT INTO b VALUES (?, ?, int4range(?, ?))"
@@ -257,20 +256,16 @@ def test_a_distributed_table_is_refused(database):
 
 
 @pytest.mark.parametrize("constraint", ["UNIQUE (room)", "EXCLUDE (room WITH =)"])
-def test_a_row_written_on_the_snapshot_before_a_routine_is_checked_at_the_commit(database, constraint):
+def test_a_row_is_checked_against_a_commit_during_its_routine(database, constraint):
     con = session(database)
     con.autocommit = True
     con.execute(f"ALTER TABLE b ADD {constraint}")
-    transaction = database.engine.begin(isolation="read committed")
-    transaction.suspend()
-    con.execute("INSERT INTO b VALUES (1, 7)")
-    transaction.refresh()
-    transaction.resume(None)
-    writing(transaction).insert(transaction.table("b"), (2, 7, None))
-    writing(transaction).end_statement()
-    transaction.catch_up()
+    other = session(database)
+    other.create_function("intrude", 0, lambda: con.execute("INSERT INTO b VALUES (1, 7)").rowcount)
+    con.execute("CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT intrude(); SELECT 7'")
     with pytest.raises(exdbsql.IntegrityError):
-        transaction.commit()
+        other.execute("INSERT INTO b VALUES (2, f())")
+    assert con.execute("SELECT id FROM b").fetchall() == [(1,)]
 
 
 def test_clients_get_the_constraint_apart_from_the_indexes_that_released_ones_read(database):

@@ -11,7 +11,6 @@ from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.table_code import SchemaCode
-from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.replicator import Replication
 from tests.exdbsql.conftest import ModelLog, ModelNode
 
@@ -105,8 +104,9 @@ def loaded():
         yield connection
 
 
-def test_valid_changes_need_no_complete_check(loaded, monkeypatch):
-    monkeypatch.delattr(Transaction, "_check_statement")
+def test_valid_commits_need_no_complete_check(loaded, monkeypatch):
+    proves = SchemaCode.proves
+    monkeypatch.setattr(SchemaCode, "proves", lambda *arguments: proves(*arguments) or pytest.fail("the proof failed"))
     assert loaded.execute("INSERT INTO p VALUES (0, 0, 0, 0)").rowcount == 1
     assert loaded.execute("INSERT INTO g VALUES (1, 1, 1)").rowcount == 1
     assert loaded.execute("UPDATE p SET n = n + 1").rowcount == 51
@@ -143,7 +143,7 @@ def test_new_constraints_replace_the_generated_code(loaded, ddl, in_transaction)
 def test_the_error_of_an_index_expression_precedes_that_of_a_foreign_key():
     (database,) = open_databases(SCHEMA.format(""), in_cluster=False)
     connection = database.connect()
-    for _ in range(5):  # The later runs have a short form.
+    for _ in range(5):
         with pytest.raises(exdbsql.DataError, match="division by zero"):
             connection.execute("INSERT INTO g VALUES (1, ?, ?)", (3, 0))
         connection.rollback()

@@ -8,8 +8,7 @@ from greenlet import getcurrent, greenlet
 
 import exdbsql
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.session.pipeline import Pipeline
-from exdbsql.session.transactions import read_committed
+from exdbsql.session import pipeline
 
 KEYS = range(1, 5)
 INCREMENT = "UPDATE c SET n = n + 1 WHERE id = ? RETURNING id"
@@ -49,7 +48,7 @@ class Schedule:
 
 @pytest.fixture
 def sessions(database, monkeypatch):
-    monkeypatch.setattr(read_committed, "_repeat", lambda *_: pytest.fail("a locked row has changed"))
+    monkeypatch.setattr(pipeline, "retry", lambda *_: pytest.fail("a locked row has changed"))
     sessions = [database.open_session() for _ in range(5)]
     for session in sessions:
         session.autocommit = True
@@ -90,21 +89,16 @@ def test_no_update_or_wakeup_is_lost(database, sessions, monkeypatch, seed):
     def client(session):
         for _ in range(40):
             counts.update(transact(schedule, session))
-            if schedule.random.random() < 0.05:
-                database.locks.listing()  # it moves all thin locks into the lock table
 
     schedule.run([lambda session=session: client(session) for session in sessions])
     assert dict(sessions[0].run("SELECT id, n FROM c")[1]) == counts
     assert schedule.waits > 50
-    assert (database.locks.local.thin, database.locks.listing()) == ({}, [])
+    assert database.locks.listing() == []
 
 
 @pytest.mark.parametrize("in_block", [True, False])
-def test_the_writers_of_a_hot_row_wait_once_and_keep_the_short_form(sessions, monkeypatch, in_block):
-    for _ in range(3):
-        sessions[0].run(INCREMENT, (2,))
+def test_the_writers_of_a_hot_row_wait_once(sessions, monkeypatch, in_block):
     schedule = Schedule(monkeypatch, 0)
-    monkeypatch.setattr(Pipeline, "_run_guarded", lambda *_: pytest.fail("the general form ran"))
 
     def client(session, in_block):
         for _ in range(10):

@@ -138,15 +138,15 @@ def test_a_tiny_work_mem_allows_some_growth(monkeypatch, growth, expected):
 
 
 def test_the_watchdog_knows_the_command_that_removes_rows(database, monkeypatch):
-    session, commands, delete_many = database.open_session(), [], Transaction.delete_many
+    session, commands, write = database.open_session(), [], Transaction.write
 
     def record(*arguments):
         commands.append(session._running.command)
-        delete_many(*arguments)
+        write(*arguments)
 
-    monkeypatch.setattr(Transaction, "delete_many", record)
     session.run("CREATE TABLE many AS SELECT n FROM generate_series(1, 1000) n")
     session.commit()
+    monkeypatch.setattr(Transaction, "write", record)
     session.run("DELETE FROM many WHERE n > 500")
     session.run("TRUNCATE many")
     assert (commands, session._running.command) == (["DELETE", "TRUNCATE"], "")

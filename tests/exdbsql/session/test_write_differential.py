@@ -1,4 +1,4 @@
-"""The fast paths of short changes give the same answers, errors and rows as the general form."""
+"""A change has the same answers, errors and rows whether or not the generator omits the steps that are off."""
 
 import re
 from contextlib import ExitStack
@@ -10,6 +10,8 @@ import pytest
 from exdbsql import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.batches import Batch
+from exdbsql.engine.query.codegen import change_steps
 from exdbsql.schema.errors import Error, InternalError
 
 SCHEMA = """
@@ -116,6 +118,9 @@ def history(seed, steps):
 @pytest.mark.slow
 def test_two_sessions(seed, steps, monkeypatch):
     fast = list(history(seed, steps))
-    monkeypatch.setattr("exdbsql.engine.query.compilation.compile_write", lambda *_: None)
+    monkeypatch.setattr(change_steps, "has_final_steps", lambda *_: True)
+    monkeypatch.setattr(change_steps, "reads_after_writes", lambda _: True)
+    monkeypatch.setattr(change_steps, "has_one_row", lambda _: False)
+    monkeypatch.setattr(Batch, "equals_separate_runs", lambda *_: False)
     for found, expected in zip(fast, history(seed, steps), strict=True):
         assert found == expected

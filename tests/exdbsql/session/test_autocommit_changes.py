@@ -186,16 +186,12 @@ def test_rows_do_not_concern_the_collector(database: Database, connection: Conne
     assert not gc.is_tracked(database.engine.tables["t"]._rows)
 
 
-def test_repeated_changes_need_no_transaction(connection, monkeypatch):
-    upsert = "INSERT INTO t (id) VALUES (?) ON CONFLICT (id) DO UPDATE SET n = t.n + 1"
-    connection.execute(upsert, (1,))
-    with monkeypatch.context() as patch:
-        patch.delattr("exdbsql.engine.txn.transaction.Transaction.open_snapshot")
-        connection.execute(INSERT, (500, 1, "new", 1))
-        connection.execute(UPDATE, (2, "newer", 500))
-        connection.execute(COUNT, (1, 500))
-        connection.execute(upsert, (500,))
-        connection.execute(DELETE, (99,))
+def test_each_change_sees_the_previous_one(connection):
+    connection.execute(INSERT, (500, 1, "new", 1))
+    connection.execute(UPDATE, (2, "newer", 500))
+    connection.execute(COUNT, (1, 500))
+    connection.execute("INSERT INTO t (id) VALUES (?) ON CONFLICT (id) DO UPDATE SET n = t.n + 1", (500,))
+    connection.execute(DELETE, (99,))
     assert rows(connection, "id >= 99") == [(500, 2, "newer", 3)]
 
 

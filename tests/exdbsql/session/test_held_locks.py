@@ -1,4 +1,4 @@
-"""Thin row locks (`LockOwner.take`), which the short forms of repeated statements take in a standalone database."""
+"""The row locks that changes hold in a standalone database, and when they release them."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -32,12 +32,7 @@ def sessions(database, level):
                 con.execute(INSERT, (key, str(key)))
                 con.rollback()
         yield one, two
-    assert (database.locks.local.thin, database.locks.listing()) == ({}, [])
-
-
-def thin_rows(database):
-    """The rows with thin locks. Unlike a listing, this does not move them into the lock table."""
-    return sorted(key for space, key in database.locks.local.thin if space[0] == "row")
+    assert database.locks.listing() == []
 
 
 def locked_rows(database):
@@ -55,15 +50,15 @@ def start_waiting(pool, con, sql, parameters):
     return future
 
 
-def test_uncontended_locks_stay_out_of_the_lock_table(database, sessions):
+def test_a_commit_releases_only_its_own_locks(database, sessions):
     one, two = sessions
     for con, key in ((one, 1), (two, 2), (one, 1), (one, 3)):
         con.execute(INCREMENT, (key,))
-    assert (thin_rows(database), list(database.locks.local.spaces)) == ([1, 2, 3], [])
+    assert locked_rows(database) == [1, 2, 3]
     one.commit()
-    assert thin_rows(database) == [2]
+    assert locked_rows(database) == [2]
     two.commit()
-    assert (thin_rows(database), counts(one)) == ([], [2, 1, 1])
+    assert (locked_rows(database), counts(one)) == ([], [2, 1, 1])
 
 
 def test_a_rollback_to_a_savepoint_releases_only_the_later_locks(database, sessions):
@@ -74,7 +69,7 @@ def test_a_rollback_to_a_savepoint_releases_only_the_later_locks(database, sessi
     one.execute("SAVEPOINT b")
     for key in (1, 2, 3):
         one.execute(INCREMENT, (key,))
-    assert thin_rows(database) == [1, 2, 3]
+    assert locked_rows(database) == [1, 2, 3]
     one.execute("ROLLBACK TO b")
     assert locked_rows(database) == [1, 2]
     one.execute("ROLLBACK TO a")
@@ -90,7 +85,7 @@ def test_a_rollback_to_a_savepoint_wakes_a_waiter(database, sessions):
     one.execute(INCREMENT, (1,))
     one.execute("SAVEPOINT a")
     one.execute(INCREMENT, (2,))
-    assert thin_rows(database) == [1, 2]
+    assert locked_rows(database) == [1, 2]
     with ThreadPoolExecutor() as pool:
         future = start_waiting(pool, two, INCREMENT, (2,))
         one.execute("ROLLBACK TO a")
@@ -105,7 +100,7 @@ def test_a_collision_waits_for_the_holder(database, sessions, level):
     one, two = sessions
     one.execute(INCREMENT, (1,))
     two.execute(INCREMENT, (2,))
-    assert thin_rows(database) == [1, 2]
+    assert locked_rows(database) == [1, 2]
     with ThreadPoolExecutor() as pool:
         future = start_waiting(pool, two, INCREMENT, (1,))
         one.commit()
@@ -124,7 +119,7 @@ def test_a_collision_waits_for_the_holder(database, sessions, level):
 def test_a_collision_on_a_unique_value_waits_for_the_holder(database, sessions, end, state, key):
     one, two = sessions
     one.execute(INSERT, (4, "same"))
-    assert thin_rows(database) == [4]
+    assert locked_rows(database) == [4]
     with ThreadPoolExecutor() as pool:
         future = start_waiting(pool, two, INSERT, (5, "same"))
         getattr(one, end)()
@@ -133,11 +128,11 @@ def test_a_collision_on_a_unique_value_waits_for_the_holder(database, sessions, 
     assert one.execute("SELECT id FROM c WHERE tag = 'same'").fetchall() == [(key,)]
 
 
-def test_a_deadlock_between_thin_locks_is_detected(database, sessions):
+def test_a_deadlock_is_detected(database, sessions):
     one, two = sessions
     one.execute(INCREMENT, (1,))
     two.execute(INCREMENT, (2,))
-    assert thin_rows(database) == [1, 2]
+    assert locked_rows(database) == [1, 2]
     with ThreadPoolExecutor() as pool:
         future = start_waiting(pool, two, INCREMENT, (1,))
         with pytest.raises(exdbsql.OperationalError, match="deadlock detected"):
@@ -148,7 +143,7 @@ def test_a_deadlock_between_thin_locks_is_detected(database, sessions):
     assert counts(one) == [1, 1, 0]
 
 
-def test_locks_are_thin_again_after_a_collision(database, sessions):
+def test_a_lock_timeout_leaves_no_request_behind(database, sessions):
     one, two = sessions
     one.execute(INCREMENT, (1,))
     two.execute("SET LOCAL lock_timeout = 1")
@@ -156,9 +151,9 @@ def test_locks_are_thin_again_after_a_collision(database, sessions):
         two.execute(INCREMENT, (1,))
     two.rollback()
     one.execute(INCREMENT, (2,))
-    assert (thin_rows(database), locked_rows(database)) == ([2], [1, 2])
+    assert locked_rows(database) == [1, 2]
     one.commit()
     two.execute(INCREMENT, (1,))
-    assert thin_rows(database) == [1]
+    assert locked_rows(database) == [1]
     two.commit()
     assert counts(one) == [2, 1, 0]

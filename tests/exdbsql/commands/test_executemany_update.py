@@ -1,4 +1,4 @@
-"""executemany of an UPDATE by key: the same as one execute after the other, whether it goes the short way or not."""
+"""`executemany` of an UPDATE by key equals separate statements, whether or not it runs as one batch."""
 
 from collections.abc import Callable
 from decimal import Decimal
@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 import exdbsql
-from exdbsql.engine.query.codegen.bulk_update import BulkUpdate
+from exdbsql.engine.query.batches import Batch
 
 DDL = [
     "CREATE TABLE parent (id integer PRIMARY KEY, code integer UNIQUE)",
@@ -115,20 +115,18 @@ def test_with_rows_of_the_transaction_in_the_way(case: str) -> None:
         assert outcome(other, lambda: other.executemany(sql, rows).rowcount) == expected
 
 
-def test_the_plain_cases_go_the_short_way(monkeypatch: pytest.MonkeyPatch) -> None:
-    taken: list[int | None] = []
-    run = BulkUpdate.run
+def test_the_plain_cases_run_as_batches(monkeypatch: pytest.MonkeyPatch) -> None:
+    decisions, decide = [], Batch.equals_separate_runs
 
-    def noted(self: BulkUpdate, *arguments: Any) -> int | None:
-        taken.append(run(self, *arguments))
-        return taken[-1]
+    def record(*arguments: Any) -> bool:
+        decisions.append(decide(*arguments))
+        return decisions[-1]
 
-    monkeypatch.setattr(BulkUpdate, "run", noted)
+    cases = "plain", "lists", "some are not there", "a value", "a value to convert", "a condition besides"
     with database() as con:
-        for case in ("plain", "lists", "some are not there", "a value", "a value to convert", "a condition besides"):
-            con.executemany(*CASES[case])
-        con.executemany(*CASES["a key of two columns"])
-    assert taken == [20, 20, 10, 20, 20, 14, 20]
+        monkeypatch.setattr(Batch, "equals_separate_runs", record)
+        counts = [con.executemany(*CASES[case]).rowcount for case in (*cases, "a key of two columns")]
+    assert (counts, decisions) == ([20, 20, 10, 20, 20, 14, 20], [True] * 7)
 
 
 def test_what_is_read_counts_under_serializable() -> None:
