@@ -94,18 +94,20 @@ def lock_found(
     changed = lock_rows(txn, store, [key for key in keys if key is not None] if None in keys else keys, mode, snapshot)
     if not changed:
         return items
-    moved = moved_rows(txn, store, snapshot) if may_move and None in changed.values() else {}
-    for key in keys if moved else ():
-        moved.pop(key, None)
-    kept = []
-    for item, key in zip(items, keys, strict=True):
-        if key in changed:
-            row = changed[key]
-            successor = None if row else _successor(txn, store, item, moved, mode, snapshot, recheck)
-            item = successor or recheck(item, key, row)
-        if item is not None:
-            kept.append(item)
-    return kept
+    kept = [recheck(item, key, changed[key]) if key in changed else item for item, key in zip(items, keys, strict=True)]
+    lost = [(at, key) for at, key in enumerate(keys) if key in changed and (kept[at] is None or changed[key] is None)]
+    if may_move and lost and (moved := moved_rows(txn, store, snapshot)):
+        contents = {_without_key(store, row) for row in moved.values()}
+        for key in keys:
+            moved.pop(key, None)
+        for at, key in lost:  # If a row's values are now elsewhere, another row has probably taken over its key.
+            if changed[key] is None or _without_key(store, store.get(key, snapshot) or ()) in contents:
+                kept[at] = _successor(txn, store, items[at], moved, mode, snapshot, recheck) or kept[at]
+    return [item for item in kept if item is not None]
+
+
+def _without_key(store: TableStore, row: Row) -> Row:
+    return tuple([value for at, value in enumerate(row) if at not in store.definition.key_positions])
 
 
 def _successor(

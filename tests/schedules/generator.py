@@ -6,8 +6,8 @@ outcome, which PostgreSQL provides:
 
 1. At most one step waits at a time. This excludes deadlocks, and races between waiters that wake together.
 2. While a statement that locks rows in an unspecified order waits, the others only end or begin transactions.
-3. PostgreSQL gives the same results if each waiting step is instead sent when its wait ends. Running the statement
-   again and rechecking one row are then equivalent.
+3. PostgreSQL gives the same results if each waiting step is instead sent when its wait ends. This excludes the
+   differences of the kinds `identity` and `order`.
 4. No step fails because its table has pending trigger events (55006), which is a limit of PostgreSQL.
 """
 

@@ -24,7 +24,7 @@ def table(database):
 
 
 def session(database, locks="wait", level="read committed"):
-    """A connection that has compiled the short form of `BOOK`."""
+    """A connection that has planned `BOOK`."""
     con = database.connect()
     con.execute(f"SET row_locks = {locks}")
     con.execute(f"SET default_transaction_isolation = '{level}'")
@@ -261,10 +261,10 @@ def test_a_row_is_checked_against_a_commit_during_its_routine(database, constrai
     con.autocommit = True
     con.execute(f"ALTER TABLE b ADD {constraint}")
     other = session(database)
-    other.create_function("intrude", 0, lambda: con.execute("INSERT INTO b VALUES (1, 7)").rowcount)
-    con.execute("CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT intrude(); SELECT 7'")
+    other.create_function("intrude", [], "integer", lambda: con.execute("INSERT INTO b VALUES (1, 7)").rowcount)
+    con.execute("CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT max(room) FROM b'")
     with pytest.raises(exdbsql.IntegrityError):
-        other.execute("INSERT INTO b VALUES (2, f())")
+        other.execute("INSERT INTO b VALUES (1 + intrude(), f())")
     assert con.execute("SELECT id FROM b").fetchall() == [(1,)]
 
 

@@ -36,12 +36,17 @@ class Schedule:
         self.waits += 1
         self.awaited[getcurrent()] = call
         self.main.switch()
-        return True
+        return call.done
+
+    def ready(self, clients):
+        return [client for client in clients if client not in self.awaited or self.awaited[client].done]
 
     def run(self, functions):
         clients = [greenlet(function) for function in functions]
         while clients := [client for client in clients if not client.dead]:
-            ready = [client for client in clients if client not in self.awaited or self.awaited[client].done]
+            if not self.ready(clients):  # A poll finds the cycles that formed after their waits began.
+                clients[0].switch()
+            ready = self.ready(clients)
             assert ready, "a wakeup was lost, or a deadlock was not detected"
             self.random.choice(ready).switch()
 
@@ -118,7 +123,7 @@ def test_the_writers_of_a_hot_row_wait_once(sessions, monkeypatch, in_block):
     assert sessions[0].run("SELECT n FROM c WHERE id = 1")[1] == [(50,)]
 
 
-def test_a_row_that_no_longer_qualifies_after_the_wait_is_released(database, sessions, monkeypatch):
+def test_a_row_that_no_longer_qualifies_after_the_wait_stays_locked(database, sessions, monkeypatch):
     one, two, schedule = sessions[0], sessions[1], Schedule(monkeypatch, 0)
     claim = "UPDATE c SET n = 1 WHERE id = ? AND n = 0"
     for _ in range(3):
@@ -130,4 +135,4 @@ def test_a_row_that_no_longer_qualifies_after_the_wait_is_released(database, ses
     waiter.switch(claim, (1,))
     one.commit()
     assert (waiter.switch()[2], schedule.waits) == (0, 1)
-    assert [lock for lock in database.locks.listing() if lock.space[0] == "row"] == []
+    assert [lock.key for lock in database.locks.listing() if lock.space[0] == "row"] == [1]
