@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.recheck import recheck
+from exdbsql.engine.query.codegen.top_rows import top_rows
 from exdbsql.engine.query.ir.plan import (
     Cut,
     Derived,
@@ -19,8 +20,8 @@ from exdbsql.engine.query.ir.plan import (
     provided_rels,
     walk,
 )
-from exdbsql.engine.query.runtime.ordering import sorted_on_demand
-from exdbsql.engine.query.runtime.row_locks import LockedTable, QueryLocks, recomputed
+from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.runtime.row_locks import LockedTable, QueryLocks, best_first, recomputed
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -44,7 +45,7 @@ class LockCompiler:
         module = self.module
         tables = [LockedTable(one, module.database.table(one.table), self._path(plan, one.rel)) for one in plan.locks]
         stop = frame.assign("stop", stop)
-        source = self._candidates(plan, stop, frame)
+        source = self._candidates(plan, tables, stop, frame)
         if plan is module.pipelined.fetched:
             wanted = f"min(txn.statement_start.demand + ({offset} or 0), {stop} or {2**62}) - count"
         else:
@@ -53,20 +54,19 @@ class LockCompiler:
         rows = f"islice({locks}.rows({source}, {len(output_columns(plan))}, lambda count: {wanted}), {offset}, {stop})"
         return rows if plan in module.pipelined else f"list({rows})"
 
-    def _candidates(self, plan: Limit, stop: str, frame: Frame) -> str:
+    def _candidates(self, plan: Limit, tables: list[LockedTable], stop: str, frame: Frame) -> str:
         """Source of the rows to lock. More than `stop` are read if some are skipped or fail their recheck."""
-        sort = plan.child if isinstance(plan.child, Sort) else None
-        source = plan.child if sort is None else sort.child
-        if isinstance(source, Project) and (sort is None or sort.presorted):
+        module, child = self.module, plan.child
+        if isinstance(child, Project):
             if plan.limit is not None:
-                self.rows.streams.scans.expect_first(source.child, stop)
-            rows = self.rows.generator(source, frame)
-        else:
-            rows = self.rows.iterators.iterator(source, frame)
-        if sort is None:
-            return rows
-        in_order = self.module.bind("sorted_on_demand", sorted_on_demand)
-        return f"{in_order}({rows}, {stop}, {self.rows.sort_keys(sort)}, {sort.presorted})"
+                self.rows.streams.scans.expect_first(child.child, stop)
+            return self.rows.generator(child, frame)
+        is_flat = all(len(table.path) == 1 for table in tables)
+        if not (isinstance(child, Sort) and plan.limit is not None and is_flat and gives_the_same(child)):
+            return self.rows.iterators.iterator(child, frame)
+        name, count, body = module.name("first"), module.name("count"), frame.child(list(frame.env))
+        frame.define(name, [count], body, top_rows(self.rows, child, count, self.rows.sort_keys(child), body))
+        return f"{module.bind('best_first', best_first)}({name}, {stop}, {module.bind('locked', tables)}[0])"
 
     def _path(self, limit: Limit, rel: int) -> tuple[int, ...]:
         """Trace the nodes between a lock and the scan of a relation, and return `LockedTable.path`."""

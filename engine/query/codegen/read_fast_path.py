@@ -191,7 +191,7 @@ class _LookupWriter:
         return [f"if {self.table}.changed_at > snapshot:", "    return None"]
 
     def _element(self) -> str:
-        return self.rows._element(self.plan, self.frame)
+        return self.rows.element(self.plan, self.frame)
 
     def _one_row(self) -> list[str]:
         tests = [f"{self.row} is not None", *[self.compiler.true(f) for f in self.scan.filters]]

@@ -101,7 +101,7 @@ class RowsCompiler:
         clauses = self.streams.stream(plan.child, frame, once=True)
         if clauses and (late := late_draws(plan)):
             return f"({self._drawing_last(plan, late, clauses, frame)})"
-        return f"({self._element(plan, frame)} {self.streams.joined(clauses)})"
+        return f"({self.element(plan, frame)} {self.streams.joined(clauses)})"
 
     def _project(self, plan: Project, frame: Frame) -> str:
         bare = self._bare_columns(plan)
@@ -114,7 +114,7 @@ class RowsCompiler:
         clauses = self.streams.stream(plan.child, frame)
         if clauses and (late := late_draws(plan)):
             return f"[{self._drawing_last(plan, late, clauses, frame)}]"
-        element = self._element(plan, frame)
+        element = self.element(plan, frame)
         if len(clauses) == 1 and clauses[0].startswith(f"for {element} in "):
             source = clauses[0].removeprefix(f"for {element} in ")
             shared = source in self.module.hoisted.values()
@@ -163,7 +163,7 @@ class RowsCompiler:
         value = self.streams.expressions(frame).value(only)
         return f"list(zip(dict.fromkeys([{value} {self.streams.joined(clauses)}])))"
 
-    def _element(self, plan: Project, frame: Frame) -> str:
+    def element(self, plan: Project, frame: Frame) -> str:
         """The output tuple; the row itself where the output is just all columns of one relation."""
         if self.locks.is_traced(plan):
             return self.locks.traced_row(plan, frame)
@@ -270,7 +270,7 @@ class RowsCompiler:
     def generator(self, plan: Project, frame: Frame) -> str:
         """Source of a generator expression over the output tuples."""
         clauses = self.streams.stream(plan.child, frame, once=True)
-        return f"({self._element(plan, frame)} {self.streams.joined(clauses)})"
+        return f"({self.element(plan, frame)} {self.streams.joined(clauses)})"
 
     # several queries
 

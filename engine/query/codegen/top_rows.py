@@ -20,7 +20,7 @@ def top_rows(compiler: RowsCompiler, plan: Sort, count: str, keys: str, frame: F
     project = plan.child
     if isinstance(project, Project):
         if clauses := nearest_clauses(compiler.streams, plan, count, frame):
-            rows = f"[{compiler.tuple_of(project.exprs, frame)} {compiler.streams.joined(clauses)}]"
+            rows = f"[{compiler.element(project, frame)} {compiler.streams.joined(clauses)}]"
             return f"first_rows({rows}, {count}, {keys})"
         if plan.presorted:
             compiler.streams.scans.expect_first(project.child, count)
@@ -39,7 +39,7 @@ def top_rows(compiler: RowsCompiler, plan: Sort, count: str, keys: str, frame: F
             if column.nullable or not is_leading:
                 test = f"{value} is None or {test}"
             clauses.insert(1 if is_leading else len(clauses), f"if {test}")
-            rows = f"({compiler.tuple_of(project.exprs, frame)} {compiler.streams.joined(clauses)})"
+            rows = f"({compiler.element(project, frame)} {compiler.streams.joined(clauses)})"
             return f"{top}.select({rows}, {count}, {keys})"
     return f"first_rows({compiler.rows(project, frame)}, {count}, {keys})"
 

@@ -8,10 +8,10 @@ Top-N selection uses the best value of each chunk to skip chunks that cannot con
 """
 
 from bisect import bisect_right
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from decimal import InvalidOperation
 from functools import partial
-from itertools import groupby, islice
+from itertools import islice
 from math import isnan, isqrt
 from operator import is_, itemgetter
 from types import FunctionType
@@ -141,16 +141,6 @@ def first_of_presorted(rows: Iterator[Any], count: int | None, keys: Sequence[Ke
                 break
             found.append(row)
     return first_rows(found, count, keys)
-
-
-def sorted_on_demand(rows: Iterable[Any], count: int | None, keys: Sequence[Key], presorted: int) -> Iterator[Any]:
-    """All rows in order, for a reader that probably stops after `count`. The first `presorted` keys are in order."""
-    runs = groupby(rows, itemgetter(*[key[0] for key in keys[:presorted]])) if presorted else [(None, rows)]
-    for _, run in runs:
-        ties = list(run)
-        yield from first_rows(ties, count, keys)
-        if count is not None and count < len(ties):
-            yield from sorted_rows(ties, keys)[count:]
 
 
 def first_rows(rows: Sequence[Any], count: int | None, keys: Sequence[Key]) -> list[Any]:

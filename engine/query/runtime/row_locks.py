@@ -11,7 +11,7 @@ computes it again.
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -25,6 +25,9 @@ from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import OperationalError
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
+
+_SPARE_ROWS: Final = 16
+_GROWTH: Final = 8
 
 
 class LockedTable(NamedTuple):
@@ -49,12 +52,34 @@ def recomputed(row: Row, newer: Mapping[int, Row]) -> Row | None:
     return result
 
 
+def best_first(first: Callable[[int | None], list[Row]], count: int | None, table: LockedTable) -> Iterator[Row]:
+    """All rows of a sort, for a reader that probably stops near `count`. `first` selects a number of first rows.
+
+    A larger selection may order ties differently, so the traces identify the rows that were already returned.
+    """
+    size = None if count is None else count + _SPARE_ROWS
+    rows = returned = first(size)
+    yield from rows
+    while size is not None and len(rows) == size:
+        size *= _GROWTH
+        earlier: dict[Key, list[Row]] = {}
+        for row in returned:
+            earlier.setdefault(table.key(row), []).append(row[-1][:-1])
+        for row in (rows := first(size)):
+            if (inputs := row[-1][:-1]) in (same_key := earlier.get(table.key(row), [])):
+                same_key.remove(inputs)
+            else:
+                returned.append(row)
+                yield row
+
+
 class QueryLocks:
     """One run of a locking clause. `reader` is the view of the tables that the query scans."""
 
     def __init__(self, txn: Transaction, reader: Transaction, tables: Sequence[LockedTable]) -> None:
         self._txn, self._reader, self._tables, self._snapshot = txn, reader, tables, reader.snapshot
         self._deleted: list[Row] = []
+        self._moved: dict[int, dict[Key, Row]] = {}
         self._successors: dict[int, dict[Key, Key]] = {}
 
     def rows(self, source: Iterable[Row], width: int, wanted: Callable[[int], int | None]) -> Iterator[Row]:
@@ -125,26 +150,26 @@ class QueryLocks:
         follows_moves: bool,
     ) -> Iterator[Row]:
         """The result rows whose table row still exists. Its newest version is added to `newer`, by their identity."""
-        store, moved = table.store, {}
-        if follows_moves and not table.clause.option and None in changed.values():
+        store, rel = table.store, table.clause.rel
+        if follows_moves and not table.clause.option and rel not in self._moved and None in changed.values():
             candidates = moved_rows(self._txn, store, self._snapshot)
-            moved = {key: row for key, row in candidates.items() if store.get(key, self._snapshot) is None}
+            self._moved[rel] = {key: row for key, row in candidates.items() if store.get(key, self._snapshot) is None}
         for row in rows:
             if (key := table.key(row)) in changed:
                 versions = newer.setdefault(id(row), {})
-                version = changed[key] if changed[key] is not None else self._successor(row, table, moved, versions)
+                version = changed[key] if changed[key] is not None else self._successor(row, table, versions)
                 if version is None:
                     if not (follows_moves or table.clause.option):
                         self._deleted.append(row)
                     continue
-                versions[table.clause.rel] = version if store.key_of else (*version, key)
+                versions[rel] = version if store.key_of else (*version, key)
             yield row
 
-    def _successor(self, row: Row, table: LockedTable, moved: dict[Key, Row], versions: dict[int, Row]) -> Row | None:
+    def _successor(self, row: Row, table: LockedTable, versions: dict[int, Row]) -> Row | None:
         """Lock the first of the moved rows that qualifies in the place of a deleted row, and replaces no other."""
         rel, old_key = table.clause.rel, table.key(row)
         replaced = self._successors.setdefault(rel, {})
-        for key, version in moved.items():
+        for key, version in self._moved.get(rel, {}).items():
             give_way()
             if replaced.get(key, old_key) == old_key and recomputed(row, versions | {rel: version}):
                 replaced[key], mode = old_key, ROW_STRENGTHS[table.clause.strength]
