@@ -58,7 +58,10 @@ def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
         return True
     if bound.is_batch:  # COPY must know the line at which a routine fails.
         return bound.has_triggers or any(called_routines(evaluated_parts(bound)))
-    return bool(catalog.dictionary.routines) and calls_volatile(evaluated_parts(bound))
+    if not catalog.dictionary.routines:
+        return False
+    returned = as_tuple(tuple(change.returning for change in bound.changes))  # Any routine may call a volatile one.
+    return calls_volatile(evaluated_parts(bound)) or any(called_routines(returned))
 
 
 def reads_after_writes(bound: BoundStatement) -> bool:

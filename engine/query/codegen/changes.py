@@ -216,14 +216,15 @@ class _ChangeCompiler:
     def _update_or_delete(self, change: Update | Delete, found: TargetRows) -> list[str]:
         (event,), keeps_old = events_of(change), self.statement.has_state or bool(self.checks)
         lines, body = [], [f"key = {found.key}"]
-        if change.may_repeat and not change.row.is_view:
-            lines.append("seen = set()")
-            body += ["if key in seen:", "    continue", "seen.add(key)"]
         if keeps_old or (change.returning and event == "DELETE"):
             body.append(f"old = {found.old}")
-        body += self._computing(
-            event, change.new_row if isinstance(change, Update) else (), change.target_rel, self.frame
-        )
+        values = change.new_row if isinstance(change, Update) else ()
+        computing = self._computing(event, values, change.target_rel, self.frame)
+        if change.may_repeat and not change.row.is_view:  # As in PostgreSQL, SET is computed for every joined row.
+            lines.append("seen = set()")
+            body += [computing.pop(0)] if values else []
+            body += ["if key in seen:", "    continue", "seen.add(key)"]
+        body += computing
         if self.writes_singly:
             return lines + self._loop(found.loop, body + self._writing_row(event))
         body += [*self._returning(event), f"writes[key] = {_new(event)}", *["changed[key] = old"] * keeps_old]

@@ -26,7 +26,8 @@ def parts_in_order(bound: BoundStatement, *, frees_keys_first: bool) -> list[tup
 
     main = bound.change or bound.query
     assert main is not None
-    inserted = {change.row.table.name for change in bound.changes if isinstance(change, Insert) and frees_keys_first}
+    inserts = (change for change in bound.changes if isinstance(change, Insert) and change.conflict is None)
+    inserted = {change.row.table.name for change in inserts if frees_keys_first}
     for number, part in bound.tables:
         if number in waiting and isinstance(part, (Update, Delete)) and part.row.table.name in inserted:
             add(number, waiting.pop(number))

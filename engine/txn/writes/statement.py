@@ -116,6 +116,8 @@ class Statement:
 
     def after_statement(self, triggers: EventTriggers) -> None:
         """Queue the AFTER STATEMENT triggers, in the place of an earlier event that has not fired."""
+        if triggers.event == "UPDATE":  # A second action may change the same rows, and must cascade after this one.
+            self._open = None
         if triggers.after_statement:
             transition = self._transitions[triggers.key]
             if transition.statement_event is not None:

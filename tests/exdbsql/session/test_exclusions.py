@@ -262,10 +262,10 @@ def test_a_row_is_checked_against_a_commit_during_its_routine(database, constrai
     con.execute(f"ALTER TABLE b ADD {constraint}")
     other = session(database)
     other.create_function("intrude", [], "integer", lambda: con.execute("INSERT INTO b VALUES (1, 7)").rowcount)
-    con.execute("CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT max(room) FROM b'")
+    con.execute("CREATE FUNCTION f() RETURNS int LANGUAGE sql AS 'SELECT room FROM b WHERE id = 1'")
     with pytest.raises(exdbsql.IntegrityError):
         other.execute("INSERT INTO b VALUES (1 + intrude(), f())")
-    assert con.execute("SELECT id FROM b").fetchall() == [(1,)]
+    assert con.execute("SELECT id FROM b WHERE room = 7").fetchall() == [(1,)]
 
 
 def test_clients_get_the_constraint_apart_from_the_indexes_that_released_ones_read(database):
