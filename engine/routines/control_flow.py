@@ -224,9 +224,10 @@ class ControlFlow:
         count, rows = commands.counted_pair(commands.run(node.query, results.Loop(commands.targets(node.targets))))
         with builder.block(f"if not {count}"):
             commands.store_row(node.targets, rows)
-        with self._loop(f"for {row} in {rows}() if {count} else ()", node.label):
+        with self._loop(f"for {row} in {rows} if {count} else ()", node.label):
             commands.store_row(node.targets, row)
             self.body(node.body)
+        builder.add(f"{commands.host}.end_loop()")
         commands.set_found(f"{count} > 0")
         self._pass_on()
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import partial
 from itertools import repeat
 from typing import Any
 
@@ -93,17 +92,14 @@ class Targets:
 
 
 class Loop:
-    """The `Finish` of FOR: 1 and a function that starts the iteration, or else `Targets.first` without a row.
-
-    Only the loop itself holds the iterator, so that every way out of the loop closes the query.
-    """
+    """The `Finish` of FOR: 1 and the rows, or else `Targets.first` without a row."""
 
     def __init__(self, targets: Targets) -> None:
         self._targets = targets
 
     def __call__(self, txn: Transaction, statement: NestedStatement, rows: Iterable[Row], values: Row) -> Any:
         columns = _columns(statement)
-        return (1, partial(self._targets.each, txn, columns, rows)) if rows else self._targets.first(txn, columns, [])
+        return (1, self._targets.each(txn, columns, rows)) if rows else self._targets.first(txn, columns, [])
 
 
 def into(targets: Targets, node: nodes.Execute, prints_parameters: bool) -> Finish:

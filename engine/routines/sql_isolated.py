@@ -120,6 +120,9 @@ class _Host:
     def loop_rows(self, txn: Any, statement: _Statement, values: tuple[Any, ...]) -> Any:
         return statement.run(txn, values)
 
+    def end_loop(self) -> None:
+        """The rows of a loop are complete."""
+
     def notice(self, notice: Notice) -> None:
         """No client receives it."""
 

@@ -158,6 +158,10 @@ class RoutineHost(Protocol):
         """Like `NestedStatement.run`, but a query with effects runs on demand. A result without rows is false."""
         ...
 
+    def end_loop(self) -> None:
+        """End the innermost loop of `loop_rows`. So does the end of its routine or exception block."""
+        ...
+
     def loop_over(self, name: str) -> AbstractContextManager[None]:
         """Keep a cursor open during a loop, even beyond COMMIT and ROLLBACK. Close it afterwards."""
         ...

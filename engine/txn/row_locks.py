@@ -5,6 +5,7 @@ goes on with the newest version. The higher isolation levels fail with 40001.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import islice
 from typing import Any, Final, TypeVar
 
@@ -12,10 +13,11 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.lock_needs import rows_of
+from exdbsql.engine.txn.moved_rows import MovedRows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import KEY_SHARE, PROBE
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 
 T = TypeVar("T")
 
@@ -65,15 +67,6 @@ def changed_rows(
     return changed
 
 
-def moved_rows(txn: Transaction, store: TableStore, snapshot: int) -> dict[Key, Row]:
-    """The rows that a deleted row may have become. A commit stores a new primary key as a deletion and an insert."""
-    if store.key_of is None:
-        return {}
-    own = txn.by_table[store].writes if store in txn.by_table else ()
-    rows = {key: row for key in store.changed_keys(snapshot) if key not in own and (row := store.newest(key))}
-    return rows if any(store.get(key, snapshot) is None for key in rows) else {}
-
-
 def lock_found(
     txn: Transaction,
     store: TableStore,
@@ -94,34 +87,25 @@ def lock_found(
     changed = lock_rows(txn, store, [key for key in keys if key is not None] if None in keys else keys, mode, snapshot)
     if not changed:
         return items
-    kept = [recheck(item, key, changed[key]) if key in changed else item for item, key in zip(items, keys, strict=True)]
-    lost = [(at, key) for at, key in enumerate(keys) if key in changed and (kept[at] is None or changed[key] is None)]
-    if may_move and lost and (moved := moved_rows(txn, store, snapshot)):
-        contents = {_without_key(store, row) for row in moved.values()}
-        for key in keys:
-            moved.pop(key, None)
-        for at, key in lost:  # If a row's values are now elsewhere, another row has probably taken over its key.
-            if changed[key] is None or _without_key(store, store.get(key, snapshot) or ()) in contents:
-                kept[at] = _successor(txn, store, items[at], moved, mode, snapshot, recheck) or kept[at]
-    return [item for item in kept if item is not None]
+    moved = MovedRows(txn, store, snapshot, {*keys}.__contains__) if may_move else None
+    kept = []
+    for item, key in zip(yielding(items), keys, strict=True):
+        if key not in changed:
+            kept.append(item)
+            continue
+        newest = recheck(item, key, changed[key])
+        is_lost = moved is not None and (changed[key] is None or (newest is None and moved.is_elsewhere(key)))
+        if moved is not None and is_lost and (successor := moved.take(key, partial(_matches, recheck, item))):
+            key, row = successor
+            newest = recheck(item, key, lock_rows(txn, store, [key], mode, snapshot).get(key, row))
+        if newest is not None:
+            kept.append(newest)
+    return kept
 
 
-def _without_key(store: TableStore, row: Row) -> Row:
-    return tuple([value for at, value in enumerate(row) if at not in store.definition.key_positions])
-
-
-def _successor(
-    txn: Transaction, store: TableStore, item: Any, moved: dict[Key, Row], mode: int, snapshot: int, recheck: Recheck
-) -> Any:
-    """Lock and take the first of the moved rows that qualifies in the place of the item's deleted row."""
-    unmatched = recheck(item, None, None) if moved else None
-    for key, row in moved.items():
-        if preempted:
-            give_way()
-        if recheck(item, key, row) not in (None, unmatched):
-            del moved[key]
-            return recheck(item, key, lock_rows(txn, store, [key], mode, snapshot).get(key, row))
-    return None
+def _matches(recheck: Recheck, item: Any, key: Key, row: Row) -> bool:
+    """Whether an item qualifies with a row, and not merely as it does without one."""
+    return (found := recheck(item, key, row)) is not None and found != recheck(item, key, None)
 
 
 def in_batches(lock: Callable[[list[T]], list[T]], items: Iterable[T], grows: bool) -> Iterator[T]:

@@ -16,8 +16,9 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.query.ir.plan import RowLock
+from exdbsql.engine.txn.moved_rows import MovedRows
 from exdbsql.engine.txn.row_locker import RowLocker
-from exdbsql.engine.txn.row_locks import lock_rows, moved_rows
+from exdbsql.engine.txn.row_locks import lock_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
@@ -79,8 +80,8 @@ class QueryLocks:
     def __init__(self, txn: Transaction, reader: Transaction, tables: Sequence[LockedTable]) -> None:
         self._txn, self._reader, self._tables, self._snapshot = txn, reader, tables, reader.snapshot
         self._deleted: list[Row] = []
-        self._moved: dict[int, dict[Key, Row]] = {}
-        self._successors: dict[int, dict[Key, Key]] = {}
+        self._moved: dict[int, MovedRows] = {}
+        self._successors: dict[tuple[int, Key], Row | None] = {}
 
     def rows(self, source: Iterable[Row], width: int, wanted: Callable[[int], int | None]) -> Iterator[Row]:
         """The rows that are locked and still qualify, cut to `width`.
@@ -150,14 +151,11 @@ class QueryLocks:
         follows_moves: bool,
     ) -> Iterator[Row]:
         """The result rows whose table row still exists. Its newest version is added to `newer`, by their identity."""
-        store, rel = table.store, table.clause.rel
-        if follows_moves and not table.clause.option and rel not in self._moved and None in changed.values():
-            candidates = moved_rows(self._txn, store, self._snapshot)
-            self._moved[rel] = {key: row for key, row in candidates.items() if store.get(key, self._snapshot) is None}
+        store, may_move = table.store, follows_moves and not table.clause.option
         for row in rows:
             if (key := table.key(row)) in changed:
                 versions = newer.setdefault(id(row), {})
-                version = changed[key] if changed[key] is not None else self._successor(row, table, versions)
+                version = self._successor(row, table, versions) if changed[key] is None and may_move else changed[key]
                 if version is None:
                     if not (follows_moves or table.clause.option):
                         self._deleted.append(row)
@@ -166,16 +164,17 @@ class QueryLocks:
             yield row
 
     def _successor(self, row: Row, table: LockedTable, versions: dict[int, Row]) -> Row | None:
-        """Lock the first of the moved rows that qualifies in the place of a deleted row, and replaces no other."""
-        rel, old_key = table.clause.rel, table.key(row)
-        replaced = self._successors.setdefault(rel, {})
-        for key, version in self._moved.get(rel, {}).items():
-            give_way()
-            if replaced.get(key, old_key) == old_key and recomputed(row, versions | {rel: version}):
-                replaced[key], mode = old_key, ROW_STRENGTHS[table.clause.strength]
-                self._txn.locker.selected.append((table.store, [key], mode))
-                return lock_rows(self._txn, table.store, [key], mode, self._snapshot).get(key, version)
-        return None
+        """Lock the row that takes the place of a deleted one. Several result rows may share it."""
+        txn, store, rel, deleted = self._txn, table.store, table.clause.rel, table.key(row)
+        if rel not in self._moved:
+            self._moved[rel] = MovedRows(txn, store, self._snapshot, lambda key: bool(store.get(key, self._snapshot)))
+        if (rel, deleted) not in self._successors and (
+            found := self._moved[rel].take(deleted, lambda _, version: recomputed(row, versions | {rel: version}))
+        ):
+            (key, version), mode = found, ROW_STRENGTHS[table.clause.strength]
+            txn.locker.selected.append((store, [key], mode))
+            self._successors[rel, deleted] = lock_rows(txn, store, [key], mode, self._snapshot).get(key, version)
+        return self._successors.get((rel, deleted))
 
 
 def with_row_locks(call: Run) -> Run:

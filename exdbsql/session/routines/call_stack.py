@@ -17,6 +17,7 @@ from exdbsql.schema.base.recursion import in_new_segment
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.context import RoutineSession
+from exdbsql.session.routines.loops import LoopRows
 
 MAX_DEPTH: Final = 1000
 """How many routines may be running within each other."""
@@ -64,6 +65,7 @@ class CallStack:
     Attributes:
         top: the innermost one. Outside routines it is a root with the depth 0.
         unused: the transaction that a procedure has begun, until it runs a statement.
+        loops: the running FOR loops over queries, with None for one whose rows are complete.
         handlers: the number of open exception blocks.
     """
 
@@ -72,6 +74,7 @@ class CallStack:
         root.caller, root.depth, root.is_volatile, root.running = None, 0, False, "statement"
         session.block.has_outer_statement = self.has_outer_statement
         self.unused: Transaction | None = None
+        self.loops: list[LoopRows | None] = []
         self.handlers = 0
         self._session, self._block, self._locks = session, session.block, session.coordination
 
@@ -81,7 +84,7 @@ class CallStack:
             give_way()
         caller = activation.caller = self.top
         depth = activation.depth = caller.depth + 1
-        start, pinned = txn.statement_start, None
+        start, pinned, loops = txn.statement_start, None, len(self.loops)
         if start is None and (depth == 1 or not activation.is_volatile) and not activation.is_root:
             # The caller reads the transaction itself, so it must get its snapshot back.
             pinned, txn.keeps_versions = (txn.keeps_versions, txn.snapshot, txn.position, len(txn.open_journal())), True
@@ -106,6 +109,8 @@ class CallStack:
                 txn.statement_start = start
             if depth == 1:
                 self._locks.in_routine, self.unused, self.handlers = False, None, 0
+            if self.loops:
+                self.end_loops(loops)
             if pinned is not None:
                 txn.keeps_versions = pinned[0]
                 if txn.snapshot != pinned[1] and len(txn.open_journal()) == pinned[3]:
@@ -128,6 +133,12 @@ class CallStack:
         self._block.transaction, self.unused = txn, None  # an autocommit statement has not entered it there
         if txn.log is not None and (not txn.log or txn.log[-1] is not None):
             txn.log.append(None)
+
+    def end_loops(self, kept: int) -> None:
+        """Close the queries of the innermost loops, until so many are left."""
+        while len(self.loops) > kept:
+            if (loop := self.loops.pop()) is not None:
+                loop.close()
 
     def wants_snapshot(self, txn: Transaction) -> bool:
         """Under READ COMMITTED, whether the next statement takes a new snapshot. Optimistic DDL must keep its own.

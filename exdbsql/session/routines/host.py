@@ -64,7 +64,6 @@ class SessionHost:
         self._functions: dict[RoutineCall | TriggerCall, SessionFunction] = {}
         self._by_identity: dict[int, tuple[object, SessionFunction]] = {}
         self._portals = itertools.count(1)
-        self._loops: list[LoopRows] = []
         self._looped_cursors: list[OpenCursor] = []
 
     # Routines
@@ -191,14 +190,15 @@ class SessionHost:
     def begin_subtransaction(self, txn: Transaction) -> Any:
         """Return a mark for `end_subtransaction`."""
         activation = self.stack.top
-        mark = self.stack.handlers, activation.subtransactions, self._block.savepoint(txn)
+        mark = len(self.stack.loops), self.stack.handlers, activation.subtransactions, self._block.savepoint(txn)
         self.stack.handlers += 1
         activation.subtransactions += 1
         return mark
 
     def end_subtransaction(self, txn: Transaction, mark: Any, *, undo: bool) -> None:
         """Keep or undo what has happened since the mark."""
-        self.stack.handlers, self.stack.top.subtransactions, savepoint = mark
+        loops, self.stack.handlers, self.stack.top.subtransactions, savepoint = mark
+        self.stack.end_loops(loops)
         if undo:
             self._block.go_back(txn, savepoint)
 
@@ -270,7 +270,14 @@ class SessionHost:
     def loop_rows(self, txn: Transaction, statement: NestedStatement, values: tuple[Any, ...]) -> Iterable[Row] | int:
         """Like `NestedStatement.run`, but a query with effects runs on demand."""
         query = statement.open(txn, values, fetches_now=True) if isinstance(statement, NestedPlan) else None
-        return statement.run(txn, values) if query is None else LoopRows(query, self.stack, self._loops)
+        stack = self.stack
+        loop = None if query is None else LoopRows(query, partial(stack.fetching, query.fetch), stack.top.may_commit)
+        stack.loops.append(loop)
+        return statement.run(txn, values) if loop is None else loop
+
+    def end_loop(self) -> None:
+        """End the innermost loop of `loop_rows`."""
+        self.stack.end_loops(len(self.stack.loops) - 1)
 
     @contextmanager
     def loop_over(self, name: str) -> Iterator[None]:
@@ -284,7 +291,7 @@ class SessionHost:
 
     def _complete_loops(self) -> None:
         """Before the transaction ends, compute the remaining rows of the running loops."""
-        for loop in self._loops:
+        for loop in [one for one in self.stack.loops if one is not None]:
             loop.load(ALL)
         for cursor in self._looped_cursors:
             self.stack.fetching(partial(cursor.rows.load, ALL), ALL)
@@ -292,7 +299,9 @@ class SessionHost:
 
     def fetched_tables(self) -> Iterable[str]:
         """The tables of the unfinished queries that cursors and loops run on demand."""
-        queries = [one.rows.query for one in self._block.cursors.values()] + [one.query for one in self._loops]
+        queries = [one.rows.query for one in self._block.cursors.values()] + [
+            one.query for one in self.stack.loops if one is not None
+        ]
         return {name for query in queries if query is not None and query.has_more for name in query.tables}
 
     def open_cursor(
