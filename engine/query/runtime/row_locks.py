@@ -160,7 +160,7 @@ class QueryLocks:
                     if not (follows_moves or table.clause.option):
                         self._deleted.append(row)
                     continue
-                versions[rel] = version if store.key_of else (*version, key)
+                versions[table.clause.rel] = version if store.key_of else (*version, key)
             yield row
 
     def _successor(self, row: Row, table: LockedTable, versions: dict[int, Row]) -> Row | None:
