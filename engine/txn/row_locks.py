@@ -37,9 +37,9 @@ def lock_rows(
     Raises:
         ConflictError: a row has changed, and the level is not READ COMMITTED.
     """
-    if not keys or not (txn.is_plain or txn.is_shared(store)):
+    if not keys or not txn.is_shared(store):
         return {}
-    txn.locker.lock([(("row", store.definition.id), keys, mode)])
+    txn.locker.lock([(rows_of(store), keys, mode)])
     if store.changed_at <= snapshot:
         return {}
     changed = changed_rows(txn, store, keys, mode, snapshot)

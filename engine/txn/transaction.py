@@ -356,6 +356,8 @@ class Transaction(Reads):
 
     def is_shared(self, store: TableStore) -> bool:
         """Whether other transactions know a table, or the one that it was copied from."""
+        if self.is_plain:
+            return True
         table = store.definition
         return not table.is_temporary and (self.catalog is None or table.id < self.catalog.base.next_table_id)
 

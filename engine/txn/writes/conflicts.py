@@ -1,19 +1,20 @@
 """Finds and locks the existing row for ON CONFLICT. `arbiters` names the keys to consult, or is empty for all."""
 
 from collections.abc import Iterator, Sequence
+from itertools import starmap
 from typing import Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.exclusions import seen_conflict
-from exdbsql.engine.txn.lock_needs import new_values, rows_of, value_lock
+from exdbsql.engine.txn.lock_needs import NewValues, new_values, rows_of, value_lock
 from exdbsql.engine.txn.row_locker import Need
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import newer_holders
 from exdbsql.schema.base.lock_modes import REPLACED
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 
 _LARGEST_BATCH: Final = 1024
 
@@ -61,17 +62,20 @@ def lock_proposed(
 
 def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row], mode: int) -> bool:
     """Return False if a lock is busy, or if the snapshot had to move so that the search must be repeated."""
-    found = [find_conflict(txn, store, arbiters, row)[0] for row in rows if not preempted or give_way()]
-    existing = [key for key in found if key is not None]
-    new = [row for row, key in zip(rows, found, strict=True) if key is None]
-    keys = [] if store.key_of is None else [key for key in map(store.key_of, new) if txn.get(store, key) is None]
-    deferred = txn.deferral.deferred_of(store)
-    values = [one for one in new_values(store, [(None, None, row) for row in new]) if one[0].name not in deferred]
-    needs: list[Need] = [(rows_of(store), existing, mode), (rows_of(store), keys, REPLACED)]
+    existing, new = list[Key](), list[Row]()
+    for row in yielding(rows):
+        if (key := find_conflict(txn, store, arbiters, row)[0]) is None:
+            new.append(row)
+        else:
+            existing.append(key)
+    needs: list[Need] = [(rows_of(store), existing, mode)]
+    keys, values = _new_keys(txn, store, new) if new else ([], [])
+    if new:
+        needs += [(rows_of(store), keys, REPLACED), *starmap(value_lock, values)]
     locker = txn.locker
     locker.settle()
     position = locker.position
-    if not locker.lock(needs + [value_lock(*one) for one in values], waits=len(rows) == 1):
+    if not locker.lock(needs, waits=len(rows) == 1):
         locker.unlock_from(position)
         return False
     if store.changed_at <= txn.snapshot:
@@ -88,6 +92,13 @@ def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], ro
     if taken or len(rows) > 1:
         locker.unlock_from(position)
     return False
+
+
+def _new_keys(txn: Transaction, store: TableStore, rows: list[Row]) -> tuple[list[Key], NewValues]:
+    """The free primary keys of rows, and their values under the immediate constraints."""
+    keys = [] if store.key_of is None else [key for key in map(store.key_of, rows) if txn.get(store, key) is None]
+    values = new_values(store, [(None, None, row) for row in rows]) if store.checked_indexes else []
+    return keys, [one for one in values if one[0].name not in txn.deferral.deferred_of(store)]
 
 
 def _is_arbiter(store: TableStore, arbiters: tuple[str, ...]) -> bool:

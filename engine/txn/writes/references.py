@@ -30,20 +30,26 @@ Child = tuple[Value, Key, Row]
 def check_references(txn: Transaction, store: TableStore, changed: Changed) -> None:
     """Check and lock the references that written rows did not have before."""
     for reference in txn.links.outgoing.get(store, ()) if changed else ():
-        read, writes, rows = reference.child_value, txn.by_table[store].writes, []
+        read, writes = reference.child_value, txn.by_table[store].writes
         if not is_enforced(txn, store):
             waive(txn, reference, map(read, filter(None, map(writes.get, changed))))
         elif not (reference.key.deferrable and txn.deferral.is_deferred(reference.key)):
+            values: dict[Value, None] = {}
             for key, old in changed.items():
                 if (row := writes[key]) is not None and (old is None or read(old) != read(row)):
-                    rows.append(row)
-            check_parents(txn, reference, rows, txn.takes_locks)
+                    values[read(row)] = None
+            if values:
+                _check_values(txn, reference, values, txn.takes_locks)
 
 
-def check_parents(txn: Transaction, reference: Reference, rows: Iterable[Row], locks: bool = False) -> None:
-    """Raise 23503 if a row references a missing value. With `locks`, lock the referenced rows."""
+def check_parents(txn: Transaction, reference: Reference, rows: Iterable[Row]) -> None:
+    """Raise 23503 if a row references a missing value. It takes no lock."""
+    _check_values(txn, reference, dict.fromkeys(map(reference.child_value, rows)), False)
+
+
+def _check_values(txn: Transaction, reference: Reference, values: Iterable[Value], locks: bool) -> None:
     found: dict[Key, Value] = {}
-    for value in dict.fromkeys(map(reference.child_value, rows)):
+    for value in values:
         if preempted:
             give_way()
         if reference.is_null(value):

@@ -55,7 +55,7 @@ def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Cha
     if is_taken and key_of is not None:
         _await_free_keys(txn, store, [*map(key_of, rows)])
     txn.write(store, writes)
-    if txn.takes_locks and key_of is not None and (txn.is_plain or txn.is_shared(store)):
+    if txn.takes_locks and key_of is not None and txn.is_shared(store):
         txn.locker.lock_soon([(rows_of(store), keys, REPLACED)], partial(_verify_keys, txn, store, keys))
     return keys
 
