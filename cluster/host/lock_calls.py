@@ -44,9 +44,9 @@ class LockCalls:
         self._run(call, LockClient.call, wanted, call.settle)
         return call
 
-    def poll(self, request: LockRequest) -> None:
+    def poll(self, *requests: LockRequest) -> None:
         """Raise NoQuorumError or ClusterStoppedError if a waiting request cannot be answered."""
-        del request
+        del requests
         self.require_quorum()
 
     def unlock(self, request: LockRequest) -> None:

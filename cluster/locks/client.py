@@ -10,18 +10,18 @@ A session can stop waiting for a commit that may still take effect. The client t
 another owner, until the log has settled that commit.
 """
 
-from collections.abc import Callable, Collection, Hashable, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple, Protocol
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.sequences import Drawn, Ticket
-from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, LockTable, Owner, Space, describe
+from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.base.lock_modes import RELATIONS
+from exdbsql.schema.base.lock_modes import AWAIT_WRITERS, PROBE, RELATIONS
 
 _IN_DOUBT: Final = 2**62
 """Added to the number of an in-doubt proposal, it gives the session number under which its locks are held."""
@@ -112,7 +112,8 @@ class LockClient:
         self._contested: tuple[int, Collection[Hashable]] | None = None
         self._committing: dict[Owner, Origin | None] = {}
         """The proposals that end transactions, or None if the server will not release all their locks by itself."""
-        self._held = LockTable()
+        self._held: dict[tuple[Owner, bool], dict[tuple[Space, int], set[Hashable]]] = {}
+        """The granted keys, by owner and `for_session`, and then by space and mode."""
         self._in_doubt: dict[Owner, Origin] = {}
 
     def has_ended(self, epoch: Epoch) -> bool:
@@ -141,11 +142,10 @@ class LockClient:
         copies = [LockRequest(owner, RELATIONS, {table}, mode) for table, mode in weak]
         copies += [
             LockRequest(owner, held.space, held.keys, held.mode)
-            for held in self._held.held()
+            for held in self._held_locks()
             if held.owner == commit.owner
         ]
-        for request in copies:
-            self._held.grant(request)
+        self._remember(copies)
         self._in_doubt[owner], self._committing[owner] = commit.origin, None
         self._send((messages.RECLAIM_COMMITTING, tuple(map(messages.to_wire, copies))), True)
 
@@ -161,9 +161,9 @@ class LockClient:
         """A new revocation ends all held locks, because the grants of later epochs wait until it is applied."""
         if (first := self._log.first_epoch()) > self._first_epoch:
             self._first_epoch = first
-            for request in list(self._held.held()):
+            for request in self._held_locks():
                 self.on_lost(request)
-            self._held = LockTable()
+            self._held = {}
 
     def call(self, call: SequenceCall, notify: Callable[[object], object]) -> None:
         """Ask the sequence server. `notify` receives an error, or the answer, the granted locks and their outcome."""
@@ -178,13 +178,15 @@ class LockClient:
     def unlock(self, request: LockRequest) -> None:
         """See :meth:`LockTable.unlock`."""
         self._withdraw(request.owner)
-        self._held.unlock(request)
+        self._forget(request)
         self._send((messages.UNLOCK, messages.to_wire(request), self._applied()), True)
 
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """See :meth:`LockTable.release`."""
         self._withdraw(owner)
-        self._held.release(owner, session_ends)
+        self._held.pop((owner, False), None)
+        if session_ends:
+            self._held.pop((owner, True), None)
         origin = self._committing.pop(owner, None)
         is_urgent = origin is None or session_ends or self._log.status_of(origin) != "committed"
         self._send((messages.RELEASE, owner[1], session_ends, self._applied()), is_urgent)
@@ -196,14 +198,33 @@ class LockClient:
 
     def holds(self, request: LockRequest) -> bool:
         """Whether a granted lock is neither released nor known to be lost. Any thread may call it."""
-        return self._held.holds(request)
+        held = self._held.get((request.owner, request.for_session), {})
+        return request.keys <= held.get((request.space, request.mode), set())
+
+    def _remember(self, requests: Iterable[LockRequest]) -> None:
+        for request in requests:
+            if not (request.lease_s or request.mode & (PROBE | AWAIT_WRITERS)):
+                held = self._held.setdefault((request.owner, request.for_session), {})
+                held.setdefault((request.space, request.mode), set()).update(request.keys)
+
+    def _forget(self, request: LockRequest) -> None:
+        held = self._held.get((request.owner, request.for_session), {})
+        held.get((request.space, request.mode), set()).difference_update(request.keys)
+
+    def _held_locks(self) -> list[LockRequest]:
+        return [
+            LockRequest(owner, space, keys, mode, False, for_session)
+            for (owner, for_session), held in self._held.items()
+            for (space, mode), keys in held.items()
+            if keys
+        ]
 
     def listing(self) -> list[LockInfo]:
         """The locks that this node's sessions hold or await, except granted leases."""
         awaited = (
             request for _, requests in (*self._pending.values(), *self._unapplied.values()) for request in requests
         )
-        return self._held.listing() + describe(awaited, granted=False)
+        return describe(self._held_locks(), granted=True) + describe(awaited, granted=False)
 
     def connect(self, epoch: Epoch) -> None:
         """Send the held locks and the pending requests to a new server."""
@@ -223,7 +244,7 @@ class LockClient:
         self._committing = dict.fromkeys(self._committing)
         held: list[Message] = []
         committing: list[Message] = []
-        for request in self._held.held():
+        for request in self._held_locks():
             may_be_released = request.owner in self._committing and not request.for_session
             (committing if may_be_released else held).append(messages.to_wire(request))
         if committing:
@@ -258,15 +279,15 @@ class LockClient:
                 request = messages.from_wire(self._node_id, fields)
                 self._refused_in = self._connection
                 self.on_lost(request)
-                self._held.unlock(request)
+                self._forget(request)
             case _:
                 raise ValueError("unknown kind of message")
 
     def _report(self, serial: int, tables: Collection[Hashable], position: int) -> None:
         """The other tables stay contested until this node has applied what their last holders committed."""
         held = self._weak.contest(tables, cluster_wide=True)
+        self._remember(held)
         for request in held:
-            self._held.grant(request)
             if request.owner in self._committing:
                 self._committing[request.owner] = None
         self._send((messages.REPORT, serial, tuple(map(messages.to_wire, held)), self._applied()), True)
@@ -277,7 +298,9 @@ class LockClient:
         if outcome != GRANTED:
             requests[0].notify(outcome)
         elif self._has_reached(position):
-            self._grant(requests)
+            self.epoch = self._connection
+            self._remember(requests)
+            requests[0].notify(GRANTED)
         else:
             self._unapplied[requests[0].owner], self.awaits_position = (position, requests), True
 
@@ -290,13 +313,6 @@ class LockClient:
             return False
         self._forget_revoked()
         return self._connection >= self._first_epoch
-
-    def _grant(self, requests: tuple[LockRequest, ...]) -> None:
-        self.epoch = self._connection
-        for request in requests:
-            if not request.lease_s:
-                self._held.grant(request)
-        requests[0].notify(GRANTED)
 
     def _settle_call(
         self, call: SequenceCall, notify: Callable[[object], object], answer: Message | int, position: int | None
@@ -322,5 +338,5 @@ class LockClient:
         for owner, (position, requests) in list(self._unapplied.items()):
             if self._has_reached(position):
                 del self._unapplied[owner]
-                self._grant(requests)
+                self._settle(requests, GRANTED, position)
         self.awaits_position = bool(self._unapplied) or self._contested is not None

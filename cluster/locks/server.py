@@ -20,7 +20,7 @@ from typing import Final, Protocol
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.sequences import UNORDERED, Answer, Drawn, SequenceServer
-from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable, Owner, Space
+from exdbsql.cluster.locks.table import GRANTED, WAITING, LockRequest, LockTable, Owner, Space
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.base.lock_modes import ADVISORY, RELATIONS, UNREPORTED
 
@@ -70,6 +70,8 @@ class LockServer:
 
     Attributes:
         committing: the proposal that ends the transaction of each owner, while its outcome is unknown.
+        contested: the tables on which the nodes must request their weak locks.
+        announced: the guards that the nodes know.
         requests: how often each node has asked for locks or sequence values. The host may clear it.
     """
 
@@ -101,14 +103,14 @@ class LockServer:
         self._fenced: set[int] = set()
         """The nodes that learn of their revocation from the log. They must keep their locks if that entry is lost."""
         self._deferred: list[tuple[int, Message]] = []
-        self._announced: tuple[Space, ...] = ()
+        self.announced: set[Space] = set()
         self._reporters: set[int] = set()
-        self._contested: set[Hashable] = set()
+        self.contested: set[Hashable] = set()
         self._serial = 0
 
     def connect(self, node_id: int) -> None:
         """Send the first messages to a node."""
-        self._send(node_id, (messages.GUARDED, self._announced))
+        self._send(node_id, (messages.GUARDED, tuple(self.announced)))
         self._reclaiming[node_id] = []
         if node_id in self._absent:
             self._await_for(node_id, GRACE_S)
@@ -161,7 +163,7 @@ class LockServer:
                 self.receive(node_id, message)
             self._reporters.add(node_id)
             if not self._awaited:
-                self._ask([node_id], self._contested)
+                self._ask([node_id], self.contested)
         self._stop_awaiting(node_id)
 
     def _end_absence(self, node_id: int) -> None:
@@ -196,14 +198,14 @@ class LockServer:
 
     def end_contests(self) -> None:
         """Tell the nodes if a table has lost its last strong lock."""
-        if self._contested and (tables := self.table.strong_tables()) != self._contested:
-            self._contested = tables
+        if (tables := self.table.strong_tables()) != self.contested:
+            self.contested = tables
             self._ask(self._reporters, ())
 
     def _contest(self, requests: Iterable[LockRequest]) -> None:
-        new = {table for request in requests if request.is_strong for table in request.keys} - self._contested
+        new = {table for request in requests if request.is_strong for table in request.keys} - self.contested
         if new:
-            self._contested |= new
+            self.contested |= new
             self._ask(self._reporters, new)
 
     def _ask(self, nodes: Collection[int], unreported: Collection[Hashable]) -> None:
@@ -212,15 +214,12 @@ class LockServer:
             if unreported:
                 self.table.grant(LockRequest((node_id, -self._serial), RELATIONS, set(unreported), UNREPORTED))
             position = self._log.position_for(node_id, self._released_at)
-            self._send(node_id, (messages.CONTESTED, self._serial, tuple(self._contested), position))
+            self._send(node_id, (messages.CONTESTED, self._serial, tuple(self.contested), position))
 
-    def announcement(self) -> Message | None:
-        """The message for all nodes, if the guarded spaces have changed."""
-        guarded = tuple(self.table.guarded)
-        if guarded == self._announced:
-            return None
-        self._announced = guarded
-        return (messages.GUARDED, guarded)
+    def announcement(self) -> Message:
+        """The message that tells all nodes of changed guards."""
+        self.announced = set(self.table.guarded)
+        return (messages.GUARDED, tuple(self.table.guarded))
 
     def receive(self, node_id: int, message: Message) -> None:
         """Handle a client's message. A malformed one raises TypeError or ValueError."""
@@ -233,11 +232,6 @@ class LockServer:
             case _ if self._awaited:
                 is_first = message[0] == messages.RECLAIM_COMMITTING
                 self._deferred.insert(0 if is_first else len(self._deferred), (node_id, message))
-            case _:
-                self._serve(node_id, message)
-
-    def _serve(self, node_id: int, message: Message) -> None:
-        match message:
             case (messages.ACQUIRE, number, fields):
                 self._acquire(number, [messages.from_wire(node_id, fields)])
             case (messages.ACQUIRE_ALL, number, (first, *rest)):
@@ -282,11 +276,15 @@ class LockServer:
                 raise ValueError("unknown kind of message")
 
     def _acquire(self, number: int, requests: list[LockRequest]) -> None:
-        self.requests[requests[0].owner[0]] += 1
+        owner = requests[0].owner
+        self.requests[owner[0]] += 1
         for request in requests:
             if request.space == RELATIONS:
                 self._contest(requests)
-        self.table.acquire_all(requests, partial(self._answer, *requests[0].owner, number))
+        if (outcome := self.table.acquire(*requests)) == WAITING:
+            self.table.notify_later(owner, partial(self._answer, *owner, number))
+        else:
+            self._answer(*owner, number, outcome)
 
     def _commit_if_free(self, node_id: int, requests: list[LockRequest], proposal: Message) -> None:
         self.requests[node_id] += 1
@@ -305,7 +303,8 @@ class LockServer:
         position = None
         if isinstance(answer, Drawn):
             requests = requests + messages.value_locks(owner, spaces, answer.values)
-            if requests and self.table.acquire_if_free(requests):
+            if requests and self.table.are_free(requests):
+                self.table.acquire(*requests)
                 position = self._log.position_for(owner[0], self._released_at)
         result = answer if isinstance(answer, int) else tuple(answer)
         self._send(owner[0], (messages.DRAWN, owner[1], number, result, position))
@@ -323,8 +322,8 @@ class LockServer:
         self._awaited.discard(node_id)
         if was_waiting and not self._awaited:
             while self._deferred and self._deferred[0][1][0] == messages.RECLAIM_COMMITTING:
-                self._serve(*self._deferred.pop(0))
-            self._contested = self.table.strong_tables()
-            self._ask(self._reporters, self._contested)
+                self.receive(*self._deferred.pop(0))
+            self.contested = self.table.strong_tables()
+            self._ask(self._reporters, self.contested)
         while self._deferred and not self._awaited:
-            self._serve(*self._deferred.pop(0))
+            self.receive(*self._deferred.pop(0))

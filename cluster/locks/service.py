@@ -163,12 +163,14 @@ class LockService:
 
     def _serve(self, server: LockServer) -> None:
         server.table.now = self._host.now()
-        server.end_contests()
-        while self._own_messages:
+        while True:
+            if server.contested:
+                server.end_contests()
+            if not self._own_messages:
+                break
             server.receive(self._node_id, self._own_messages.popleft())
-            server.end_contests()
-        announcement = server.announcement()
-        if announcement is not None:
+        if server.table.guarded.keys() != server.announced:
+            announcement = server.announcement()
             for node_id in (self._node_id, *self._clients):
                 self._to_client(node_id, announcement)
         self._is_due = False

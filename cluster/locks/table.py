@@ -12,7 +12,7 @@ An owner waits for one request at a time. A cycle is detected when a wait begins
 a waiting request advances or a node reports its weak locks, are detected by `expire`.
 """
 
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from itertools import takewhile
@@ -78,6 +78,7 @@ class LockRequest:
     Attributes:
         order: the keys in the order in which the statement met them.
         reserved: while it waits for rows, the keys before the first busy one.
+        rest: while it waits, the later requests of the same call.
         writers: for AWAIT_WRITERS, the owners that it still waits for, or None until all nodes have reported.
         waits: whether to queue. Otherwise a conflict gives BUSY.
         for_session: whether the lock outlasts the transaction.
@@ -88,6 +89,7 @@ class LockRequest:
     blocker: Owner | None = None
     overtakes = is_overdue = False
     reserved: Collection[Hashable] = ()
+    rest: Sequence["LockRequest"] = ()
     writers: set[Owner] | None = None
     since = 0.0
     notify: Callable[[object], object]
@@ -152,7 +154,6 @@ class LockTable:
 
     Attributes:
         now: the time in seconds, which the caller sets.
-        spaces: the spaces in which locks are held.
         guarded: the guards (see `is_guarded`), with the time at which they end unless a lock still needs them.
     """
 
@@ -160,69 +161,52 @@ class LockTable:
         self.now = 0.0
         self.guarded: dict[Space, float] = {}
         self._held: dict[Space, dict[Hold, set[Hashable]]] = {}
-        self.spaces: Collection[Space] = self._held
         self._owned: dict[Owner, dict[tuple[Space, Hold], None]] = {}
         self._waiting: dict[Owner, LockRequest] = {}
         self._leases: dict[tuple[Space, Hold], float] = {}
 
-    def acquire(self, request: LockRequest) -> int:
-        """Return GRANTED, BUSY, DEADLOCK or WAITING. After WAITING, the caller sets `request.notify`."""
-        self.guard(request)
-        if self._waiting or request.space in self._held:
-            self._waiting.pop(request.owner, None)  # `acquire_all` continues while the last request is being granted
-            request.blocker = self._blocker(request)
-        if request.blocker is None:
-            self.grant(request)
-            return GRANTED
+    def acquire(self, *requests: LockRequest) -> int:
+        """Acquire locks of one owner in turn. Return GRANTED, or the first other outcome; the earlier locks then stay.
+
+        `notify_later` must follow WAITING.
+        """
+        for done, request in enumerate(requests, 1):
+            self.guard(request)
+            if self._waiting or request.space in self._held:
+                self._waiting.pop(request.owner, None)  # `_go_on` runs while the previous request is being granted.
+                request.blocker = self._blocker(request)
+            if request.blocker is None:
+                self.grant(request)
+            elif (outcome := self._enqueue(request, requests[done:])) != GRANTED:
+                return outcome
+        return GRANTED
+
+    def _enqueue(self, request: LockRequest, rest: Sequence[LockRequest]) -> int:
         if self._is_busy(request):
             return BUSY
         outcomes: list[Any] = [WAITING]
-        request.since, request.notify = self.now, outcomes.append
+        request.since, request.rest, request.notify = self.now, rest, outcomes.append
         self._waiting[request.owner] = request
         self._resolve_cycles(request)
         return int(outcomes[-1])
 
-    def acquire_all(self, requests: list[LockRequest], notify: Callable[[object], object]) -> None:
-        """Acquire locks in turn, and report GRANTED or the first other outcome. The earlier locks then stay."""
-        for done, request in enumerate(requests, 1):
-            outcome = self.acquire(request)
-            if outcome == WAITING:
-                rest = requests[done:]
-                request.notify = partial(self._go_on, rest, notify) if rest else notify
-                return
-            if outcome != GRANTED:
-                notify(outcome)
-                return
-        notify(GRANTED)
+    def notify_later(self, owner: Owner, notify: Callable[[object], object]) -> None:
+        """Name the function that receives the final outcome of an owner's waiting `acquire`."""
+        request = self._waiting[owner]
+        request.notify = partial(self._go_on, request.rest, notify) if request.rest else notify
 
-    def _go_on(self, rest: list[LockRequest], notify: Callable[[object], object], outcome: object) -> None:
+    def _go_on(self, rest: Sequence[LockRequest], notify: Callable[[object], object], outcome: object) -> None:
         if outcome == GRANTED:
-            self.acquire_all(rest, notify)
+            outcome = self.acquire(*rest)
+        if outcome == WAITING:
+            self.notify_later(rest[0].owner, notify)
         else:
             notify(outcome)
-
-    def acquire_if_free(self, requests: list[LockRequest]) -> bool:
-        """Grant all the requests if none of them would wait. Otherwise grant none."""
-        if not self.are_free(requests):
-            return False
-        for request in requests:
-            self.acquire(request)
-        return True
 
     def are_free(self, requests: list[LockRequest]) -> bool:
         """Whether none of the requests would wait."""
         for request in requests:
             if (request.space in self._held and self._holders(request)) or (self._waiting and self._ahead(request)):
-                return False
-        return True
-
-    def is_free(self, owner: Owner, space: Space, key: Hashable) -> bool:
-        """Whether no other owner holds a key in any mode, and nobody waits for it."""
-        for hold, keys in self._held.get(space, {}).items():
-            if hold[0] != owner and (not keys.isdisjoint((key,)) or ALL in keys):
-                return False
-        for request in self._waiting.values():
-            if request.space == space and (not request.keys.isdisjoint((key,)) or ALL in request.keys):
                 return False
         return True
 
@@ -328,7 +312,8 @@ class LockTable:
     def strong_tables(self) -> set[Hashable]:
         """The tables on which a strong lock is held or awaited."""
         held = [keys for hold, keys in self._held.get(RELATIONS, {}).items() if hold[1] & STRONG]
-        return set().union(*held, *(request.keys for request in self._waiting.values() if request.is_strong))
+        awaited = [one.keys for first in self._waiting.values() for one in (first, *first.rest) if one.is_strong]
+        return set().union(*held, *awaited)
 
     def blockers(self, owner: Owner) -> list[Owner]:
         """The owners that hold a lock for which an owner waits, or wait for one ahead of it."""
@@ -347,8 +332,7 @@ class LockTable:
             return any(guard[1] in keys for keys in locked)
         return any((space, key) not in self.guarded for keys in locked for key in keys)
 
-    def holds(self, request: LockRequest) -> bool:
-        """Whether all keys of a request are granted. Any thread may call it."""
+    def _holds(self, request: LockRequest) -> bool:
         hold = (request.owner, request.mode, request.for_session)
         return request.keys <= self._held.get(request.space, {}).get(hold, set())
 
@@ -418,7 +402,7 @@ class LockTable:
                 and heir.keys == request.keys
                 and heir.space == request.space
                 and request.mode & ROW_LOCKS & CONFLICTS[heir.mode]
-                and self.holds(heir)
+                and self._holds(heir)
             ):
                 request.blocker = heir.owner
                 continue

@@ -23,7 +23,7 @@ from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.plan import OutputColumn
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects, volatile_functions
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.lexical import Literal, find_literals
 from exdbsql.engine.query.parser.literal_lists import Layout
@@ -120,6 +120,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         explanation=Lazy(partial(plan_lines, bound, database.dictionary)),
         writes=bool(bound.changes or locked_tables(context) or calls_volatile),
         calls_routines=bool(routines) or bound.has_triggers,
+        volatile_functions=Lazy(lambda: volatile_functions(evaluated_parts(bound))),
         calls_volatile=calls_volatile,
         procedure=context.procedure,
         tables=tuple(context.tables),

@@ -42,6 +42,9 @@ class RowLocker(Protocol):
     def end_statement(self) -> None:
         """Call `settle`, unless an enclosing statement will."""
 
+    def before_volatile(self) -> None:
+        """Settle the locks that ended statements have left in the queue."""
+
     def reach_server(self, space: Space) -> None:
         """Bring this node up to date with the transactions that have released locks in a space."""
 

@@ -3,6 +3,7 @@
 import asyncio
 import secrets
 from functools import partial
+from typing import Final
 
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.handler import MessageHandler
@@ -10,6 +11,8 @@ from exdbsql.pgwire.output import Output
 from exdbsql.scheduling.scheduler import ScheduledConnection, Scheduler
 from exdbsql.schema.errors import Error
 from exdbsql.session.session import Session
+
+_JOINED_BYTES: Final = 64 * 1024
 
 
 class PostgresConnection(ScheduledConnection[bytes]):
@@ -35,6 +38,13 @@ class PostgresConnection(ScheduledConnection[bytes]):
         super().connection_lost(error)
 
     data_received = ScheduledConnection._submit
+
+    def _enqueue(self, data: bytes) -> None:
+        """Join small packets, so that the handler sees the statements of a pipeline together."""
+        if self._queue and len(self._queue[-1]) + len(data) <= _JOINED_BYTES:
+            self._queue[-1] += data
+        else:
+            self._queue.append(data)
 
     def resume_writing(self) -> None:
         """Continue with messages and notifications."""

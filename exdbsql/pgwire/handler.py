@@ -18,6 +18,7 @@ from exdbsql.pgwire.execution import Execution
 from exdbsql.pgwire.extended import ExtendedProtocol
 from exdbsql.pgwire.frontend import FLUSH, FUNCTION_CALL, QUERY, SYNC, TERMINATE, MalformedMessage, MessageReader
 from exdbsql.pgwire.implicit_blocks import DIFFERS_IN_BLOCK, ENDS_TRANSACTION
+from exdbsql.pgwire.insert_series import InsertSeries, runs_ahead
 from exdbsql.pgwire.output import BUFFERED_BYTES, Output
 from exdbsql.pgwire.portals import Portal
 from exdbsql.pgwire.statements import Statement, statements_of
@@ -34,6 +35,8 @@ Steps = dict[int, Callable[[bytes, int], None]]
 """By message type, the function that takes the body and the type of the next message."""
 
 _COPY_BYTES: Final = 64 * 1024
+_ONE_RUN: Final = 3
+"""The most messages of a single statement: Parse, Bind and `RUN`."""
 _ENDS_REQUEST: Final = frozenset({QUERY, FUNCTION_CALL, SYNC, frontend.RUN})
 
 
@@ -46,6 +49,8 @@ class MessageHandler:
         self._executor, self._output, self._reader = executor, output, MessageReader(frame_limit)
         self._execution, self._copying = Execution(executor, output), Copying(executor, output)
         extended = self._extended = ExtendedProtocol(executor, output)
+        self._series, self._runs_ahead = InsertSeries(self.session, output), 0
+        self._in_cluster = not self.session.coordination.manager.is_standalone
         self._rest_of_query: list[Statement] | None = None
         """Within a Query, the statements that have not begun, the last one first."""
         self._closing: Steps = {TERMINATE: self._terminate, frontend.INVALID: self._reader.refuse}
@@ -69,9 +74,12 @@ class MessageHandler:
         output = self._output
         commit_ids.current.set(None)
         self.session.consistency.is_ahead = False
-        for kind, body, following in self._reader.feed(data):
+        messages = self._reader.feed(data)
+        ahead = runs_ahead(messages) if self._in_cluster and len(messages) > _ONE_RUN else {}
+        for at, (kind, body, following) in enumerate(messages):
+            self._runs_ahead = ahead.get(at, 0)
             try:
-                if output.must_flush or len(output.buffer) >= BUFFERED_BYTES:
+                if output.must_flush or (len(output.buffer) >= BUFFERED_BYTES and self._series.plan is None):
                     output.flush()
                 self._steps[kind](body, following)
             except Exception as problem:  # noqa: BLE001 - an internal error must not end the connection
@@ -101,6 +109,8 @@ class MessageHandler:
     def _fail(self, problem: Exception, kind: int) -> None:
         """Report the error of a message, and skip the messages before the next Sync."""
         session, output, error, ending = self.session, self._output, _as_error(problem), self._executor.ending
+        if self._series.plan is not None:
+            error = self._series.fail(error)
         self._copying.abort(error.message)
         session.streams.end_sending(session.last_query)
         output.follow_settings()  # the error has the encoding from before the rollback
@@ -172,7 +182,12 @@ class MessageHandler:
         elif word == "COPY":
             self._start_copy(portal, is_last)
         else:
+            series = self._series
+            if self._runs_ahead or series.plan is not None:
+                series.begin_run(portal.statement.plan, self._runs_ahead)
             self._execution.start(portal, is_last)
+            if series.plan is not None:
+                series.end_run(self._runs_ahead)
             if word in ENDS_TRANSACTION:
                 self._extended.portal = None
         if syncs and self._steps is self._normal:  # COPY FROM ignores the Sync

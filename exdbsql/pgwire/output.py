@@ -35,6 +35,7 @@ class Output:
         send: writes bytes, and waits while the client does not read. Only the connection's fiber may call it.
 
     Attributes:
+        before_flush: confirms the answers in `buffer` or raises an error. It is None if they are final.
         must_flush: whether the client waits for what `buffer` has.
         encoding: Python's name of `client_encoding`.
         date_style: the setting DateStyle, with the time zone.
@@ -46,6 +47,7 @@ class Output:
 
     def __init__(self, session: Session, send: Callable[[bytes], None]) -> None:
         self.buffer = bytearray()
+        self.before_flush: Callable[[], None] | None = None
         self.must_flush = self.is_standby = False
         self.encoding, self.date_style = "utf-8", session.date_style
         self.followed: object = None
@@ -69,6 +71,8 @@ class Output:
 
     def flush(self) -> None:
         """Send the buffer's content. Raises Error if the connection ends."""
+        if self.before_flush is not None:
+            self.before_flush()
         self._send(self.take())
 
     def add_notices(self, sqlstate: str = "") -> None:

@@ -170,8 +170,11 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         if self._may_serve and not self._is_running:
             self._fibers.begin(self._serve, data)
         elif not self._is_closing:
-            self._queue.append(data)
+            self._enqueue(data)
             self._run_next()
+
+    def _enqueue(self, data: Input) -> None:
+        self._queue.append(data)
 
     def _run_next(self) -> None:
         """Start a fiber for the queued input, unless the connection has one."""

@@ -154,7 +154,10 @@ class Pipeline:
                 locks.lock_weakly(planned.table_locks)
         if self._in_cluster:
             self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
-        if transaction and transaction.snapshot != self._engine.head[0] and transaction.isolation == READ_COMMITTED:
+        is_behind = (
+            transaction and transaction.snapshot != self._engine.head[0] and transaction.isolation == READ_COMMITTED
+        )
+        if is_behind and locks.queued_by is None:  # A repeated INSERT keeps the snapshot of its queued locks.
             follow(block)
         if planned.dictionary is not self._plans.catalog.dictionary:
             raise DefinitionsChanged

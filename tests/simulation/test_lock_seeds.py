@@ -27,7 +27,7 @@ def test_many_seeds(first):
     [
         (LockServer, "_note_applied", None, "lost a conflict"),
         (LockTable, "are_free", True, "lost a conflict"),
-        (LockTable, "held", (), "both hold|lost a conflict"),
+        (LockClient, "_held_locks", (), "both hold|lost a conflict"),
         (LockServer, "overdue", (), "wait for ever|locks remain"),
         (LockTable, "_resolve_cycles", None, "wait for ever"),
         (Channel, "tick", None, "wait for ever|locks remain"),
@@ -60,7 +60,7 @@ def releases_whatever_the_outcome(self):
 
 def reclaims_without_its_commits(self, reclaim=LockClient._reclaim):
     for owner in self._committing:
-        self._held.release(owner)
+        self._held.pop((owner, False), None)
     reclaim(self)
 
 

@@ -41,10 +41,12 @@ def gives_the_same(value: Any) -> bool:
         return False
     if locks_rows(value):
         return False
-    functions = [function for item in walk(value) if isinstance(item, Call) for _, function in item.names]
-    return all(
-        str(getattr(f, "__module__", None)).startswith("exdbsql.") for f in functions if not isinstance(f, (str, tuple))
-    )
+    return not any(_is_of_program(item) for item in walk(value) if isinstance(item, Call))
+
+
+def _is_of_program(call: Call) -> bool:
+    functions = [function for _, function in call.names if not isinstance(function, (str, tuple))]
+    return not all(str(getattr(function, "__module__", None)).startswith("exdbsql.") for function in functions)
 
 
 def is_volatile(value: Any) -> bool:
@@ -106,6 +108,16 @@ def differs_per_call(value: Any) -> bool:
     return any(
         _is_volatile_routine(item) or (isinstance(item, Call) and (item.volatility == "volatile"))
         for item in walk(value)
+    )
+
+
+def volatile_functions(value: Any) -> frozenset[str]:
+    """The names of the called functions that may act, or read the clock or a sequence. Those of the program count."""
+    return frozenset(
+        item.name
+        for item in walk(value)
+        if isinstance(item, Call) and item.name not in ("random", "gen_random_uuid")
+        if item.volatility == "volatile" or (item.routine is None and _is_of_program(item))
     )
 
 

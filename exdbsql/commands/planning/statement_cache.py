@@ -221,6 +221,13 @@ class PlannedStatement:
         inserted = {one.key.name for one in needed if one.privilege == "INSERT"}
         return self.tables - inserted.difference(one.key.name for one in needed if one.privilege != "INSERT")
 
+    @property
+    def only_inserts(self) -> bool:
+        """Whether it is an INSERT that reads no table, and has no other effect than to take sequence values."""
+        if self.shape.kind != "INSERT" or self.statement.calls_routines or self.read_tables:
+            return False
+        return {"nextval", "clock_timestamp"}.issuperset(self.statement.volatile_functions.get() or ())
+
     def run_many(self, transaction: Transaction, rows: Sequence[Any]) -> int:
         """Run it for each row of parameters, as one batch if that has the same result. Return the row count."""
         if len(rows) > 1 and not self.statement.calls_routines and (batch := self.statement.batch.get()) is not None:

@@ -26,7 +26,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, NoQuorumError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
-from exdbsql.session.locking.lock_owner import POLL_S, Wanted
+from exdbsql.session.locking.lock_owner import POLL_S
 from exdbsql.session.locking.locks import SessionLocks
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.owner import SessionOwner
@@ -137,21 +137,17 @@ class SessionCoordination(SessionLocks):
         tables = self._engine.tables_by_id
         for mode in sorted(set(wanted.values()), reverse=True):
             self._lock_tables([tables[one] for one in wanted if wanted[one] == mode and one in tables], mode, True)
-        sequences = sorted(one for one in wanted if one not in tables and self._is_sequence(one))
-        self.acquire_all([(modes.RELATIONS, [one], wanted[one], True) for one in sequences])
-        self.acquire_all([(modes.CATALOG, [name], mode, True) for name, mode in sorted(names.items())])
+        sequences = {one: mode for one, mode in wanted.items() if one not in tables and self._is_sequence(one)}
+        for space, mode_of in (modes.RELATIONS, sequences), (modes.CATALOG, names):
+            for mode in sorted(set(mode_of.values()), reverse=True):
+                self.acquire(space, [key for key, one in mode_of.items() if one == mode], mode)
 
     def _lock_tables(self, stores: list[TableStore], mode: int, waits: bool) -> bool:
-        wanted: list[Wanted] = [
-            (
-                modes.RELATIONS,
-                [store.definition.id for store in stores if (store.kind is REPLICATED) is wide],
-                mode,
-                wide,
-            )
-            for wide in (False, True)
-        ]
-        return self.acquire_all(wanted, waits=waits)
+        for wide in False, True:
+            tables = [store.definition.id for store in stores if (store.kind is REPLICATED) is wide]
+            if not self.acquire(modes.RELATIONS, tables, mode, cluster_wide=wide, waits=waits):
+                return False
+        return True
 
     def await_writers(self, table_id: int) -> None:
         """Wait for the transactions that are writing to a table, on all nodes. New writers do not wait."""
@@ -252,7 +248,7 @@ class SessionCoordination(SessionLocks):
 
     def _holds_advisory_lock(self) -> bool:
         space = self._advisory_space
-        return bool(self.advisory or any(self._held.get((space, mode)) for mode in _ADVISORY_MODES))
+        return bool(self.advisory or any(self._held_keys(space, mode) for mode in _ADVISORY_MODES))
 
     def confirm_advisory_locks(self) -> None:
         """Wait while the node is in doubt about this session's advisory locks. Raises 57P01 if one is lost."""

@@ -11,7 +11,7 @@ from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTabl
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.base.lock_modes import RELATIONS
+from exdbsql.schema.base.lock_modes import RELATIONS, STRONG
 from exdbsql.schema.base.locks import new_lock
 
 _WAITING_SESSIONS: Final = ("waiting sessions",)
@@ -22,9 +22,12 @@ class Locks(Protocol):
     """A lock table as a session uses it. `LocalLocks` is in this process, and `LockCalls` reaches the leader's."""
 
     def acquire(self, *requests: LockRequest) -> Call | int:
-        """Request locks of one owner in turn. Return the outcome, or a call that will have it."""
+        """Request locks of one owner in turn. Return the outcome, or a call that will have it.
 
-    def poll(self, request: LockRequest) -> None:
+        Unless all are granted, the caller must `unlock` each of them. A single busy row lock leaves nothing to undo.
+        """
+
+    def poll(self, *requests: LockRequest) -> None:
         """Called regularly during a wait. It raises an error if no answer can come."""
 
     def unlock(self, request: LockRequest) -> None:
@@ -45,46 +48,47 @@ class LocalLocks:
         self.guarded = self._table.guarded
 
     def acquire(self, *requests: LockRequest) -> Call | int:
-        """Return the outcome of one request, or a call that will have it."""
-        (request,) = requests
+        """Return the outcome, or a call that will have it."""
         with self.mutex:
-            if request.is_strong:
-                self._has_strong_locks = True
-                for held in self._weak.contest(request.keys, cluster_wide=False):
-                    self._table.grant(held)
+            for request in requests:
+                if request.mode & STRONG and request.space == RELATIONS:
+                    self._has_strong_locks = True
+                    for held in self._weak.contest(request.keys, cluster_wide=False):
+                        self._table.grant(held)
             self._table.now = monotonic()
-            outcome = self._table.acquire(request)
+            outcome = self._table.acquire(*requests)
             if outcome != WAITING:
                 return outcome
             call = Call()
-            request.notify = call.settle
+            self._table.notify_later(requests[0].owner, call.settle)
             return call
 
-    def poll(self, request: LockRequest | None = None) -> None:
-        """Handle timeouts, and examine a waiting request in case an interrupt has lost its wakeup."""
+    def poll(self, *requests: LockRequest) -> None:
+        """Handle timeouts, and examine waiting requests in case an interrupt has lost their wakeup."""
         with self.mutex:
             self._table.now = monotonic()
             self._table.expire()
-            if request is not None:
+            for request in requests:
                 self._table.try_again(request)
 
     def unlock(self, request: LockRequest) -> None:
         """Undo a request."""
         with self.mutex:
             self._table.unlock(request)
-            self._end_contests()
+            if self._has_strong_locks:
+                self._end_contests()
 
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """Release the locks of a transaction or a session."""
         with self.mutex:
             self._table.release(owner, session_ends)
-            self._end_contests()
+            if self._has_strong_locks:
+                self._end_contests()
 
     def _end_contests(self) -> None:
-        if self._has_strong_locks:
-            tables = self._table.strong_tables()
-            self._weak.keep_contested(tables, cluster_wide=False)
-            self._has_strong_locks = bool(tables)
+        tables = self._table.strong_tables()
+        self._weak.keep_contested(tables, cluster_wide=False)
+        self._has_strong_locks = bool(tables)
 
     def blockers(self, owner: Owner) -> list[Owner]:
         """See :meth:`LockTable.blockers`."""

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from exdbsql.cluster.host.lock_calls import LockCalls
 from exdbsql.cluster.locks.client import CommitLocks, LockClient, SequenceCall
-from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest, Space
+from exdbsql.cluster.locks.table import BUSY, DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.locks.weak import WeakHolder
 from exdbsql.cluster.replica.lock_epochs import NO_EPOCH, Epoch
 from exdbsql.cluster.threads.request_queue import Call
@@ -41,9 +41,6 @@ _FENCED: Final = EXPLICIT & ~ACCESS_SHARE_LOCK
 _NO_LOCK: Final = ("none",)
 """The space of a request that stands for another wait for the leader."""
 
-Wanted = tuple[Space, Collection[Hashable], int, bool]
-"""A space, keys and a mode, and whether the lock is cluster-wide."""
-
 
 class LockOwner:
     """The locks of one session.
@@ -53,7 +50,7 @@ class LockOwner:
         waits: whether `row_locks` is ``wait``.
         epoch: the lock epoch on which the transaction depends, or None.
         counters: those of the session's database.
-        awaited: the request for which the session waits, and the wall-clock time at which the wait began.
+        awaited: the requests for which the session waits, and the wall-clock time at which the wait began.
         weak: the weak table locks of the transaction's statements.
         contested: the tables on which weak locks must be requested.
         in_routine: whether a routine is running. Its statements share the timeout and cancellation of the outer one.
@@ -86,7 +83,7 @@ class LockOwner:
         self.epoch: Epoch | None = None
         self._epoch_client: LockClient | None = None
         self.counters = DatabaseCounters()
-        self.awaited: tuple[LockRequest, float] | None = None
+        self.awaited: tuple[Sequence[LockRequest], float] | None = None
         self.verifies = False
         self.grants = 0
         self.ended_by: Error | None = None
@@ -94,7 +91,7 @@ class LockOwner:
         self._engine, self._running = engine, running
         self.in_routine = False
         self._journal: list[tuple[Locks, LockRequest]] = []
-        self._held: dict[tuple[Space, int], set[Hashable]] = {}
+        self._held: dict[Space, dict[int, set[Hashable]]] = {}
         self._used: set[Locks] = set()
         self._used_for_session: set[Locks] = set()
         self._local = manager.local
@@ -103,9 +100,9 @@ class LockOwner:
         self.on_wait: Callable[[], None] = lambda: None
         self.while_waiting: Callable[[], None] | None = None
 
-    def holds(self, space: Space, key: Hashable, mode: int) -> bool:
-        """Whether the transaction has acquired a key in exactly this mode."""
-        return key in self._held.get((space, mode), ())
+    def _held_keys(self, space: Space, mode: int) -> set[Hashable]:
+        """The keys that the transaction has acquired in exactly this mode."""
+        return self._held.get(space, {}).get(mode, set())
 
     def enter_epoch(self) -> None:
         """Make the transaction depend on the current lock epoch. A node that has none first asks the leader."""
@@ -136,9 +133,7 @@ class LockOwner:
         """Make a round trip. Messages keep their order, so both sides have then handled all earlier ones."""
         cluster = self.manager.cluster
         if cluster is not None:
-            request = LockRequest(self.owner, ("round trip",), set(), ACCESS_SHARE_LOCK, False)
-            self._request(cluster, request)
-            cluster.unlock(request)
+            self._request(cluster, LockRequest(self.owner, ("round trip",), (), PROBE, False))
 
     def lock_weakly(self, wanted: TableLocks) -> bool:
         """Take weak table locks. Return False if a bounded wait has ended. A node without a quorum goes without."""
@@ -200,21 +195,9 @@ class LockOwner:
             OperationalError: 40P01 after a deadlock, 55P03 after `lock_timeout`, 57014 after a cancellation.
             ClusterError: the node cannot reach a leader.
         """
-        return self.acquire_all([(space, keys, mode, cluster_wide)], waits=waits, lease_s=lease_s)
-
-    def acquire_all(self, wanted: Iterable[Wanted], *, waits: bool = True, lease_s: float = 0.0) -> bool:
-        """Like `acquire`, for several spaces and modes. The leader gets one message. Some may stay locked after False."""
-        cluster, remote = self.manager.cluster, []
-        for space, keys, mode, cluster_wide in wanted:
-            held = self._held.setdefault((space, mode), set())
-            missing = [key for key in keys if key not in held] if held else keys
-            if missing or mode == PROBE:
-                request = LockRequest(self.owner, space, tuple(missing), mode, waits, False, lease_s)
-                if cluster_wide and cluster is not None:
-                    remote.append(request)
-                elif not self._acquire(self._local, [request]):
-                    return False
-        return cluster is None or not remote or self._acquire(cluster, remote)
+        held = self._held_keys(space, mode)
+        request = LockRequest(self.owner, space, [key for key in keys if key not in held], mode, waits, False, lease_s)
+        return not request.keys or self._acquire((cluster_wide and self.manager.cluster) or self._local, [request])
 
     def for_commit(self, *, has_ddl: bool) -> CommitLocks | None:
         """What a replicated commit asks of the lock server. If it succeeds, the caller must end the transaction."""
@@ -237,7 +220,7 @@ class LockOwner:
         for request in requests:
             if request.mode != PROBE:
                 self._journal.append((locks, request))
-                self._held.setdefault((request.space, request.mode), set()).update(request.keys)
+                self._held.setdefault(request.space, {}).setdefault(request.mode, set()).update(request.keys)
 
     def call_sequence_server(self, cluster: LockCalls, wanted: SequenceCall) -> Any:
         """Return the leader's answer, and keep the locks that come with it. Errors are those of `acquire`."""
@@ -247,7 +230,7 @@ class LockOwner:
             self._used.add(cluster)
         try:
             call = self._running.shielded(cluster.call, wanted)  # it may run the node's replica
-            result: Any = call.result if isinstance(call.result, tuple) else self._wait(cluster, awaited, call)
+            result: Any = call.result if isinstance(call.result, tuple) else self._wait(cluster, [awaited], call)
         except BaseException:
             cluster.unlock(awaited)
             raise
@@ -271,27 +254,25 @@ class LockOwner:
             locks.unlock(LockRequest(self.owner, space, {key}, mode, False, True))
 
     def _request(self, locks: Locks, *requests: LockRequest) -> bool:
-        request = requests[0]
+        outcome: object = None
         try:
-            answer = self._running.shielded(locks.acquire, *requests)  # it may run the node's replica
-            outcome = answer if isinstance(answer, int) else self._wait(locks, request, answer)
-        except BaseException:
-            for part in requests:
-                locks.unlock(part)
-            raise
+            outcome = self._running.shielded(locks.acquire, *requests)  # It may run the node's replica.
+            if isinstance(outcome, Call):
+                outcome = self._wait(locks, requests, outcome)
         finally:
             self.awaited = None
-        for part in requests if outcome != GRANTED and (len(requests) > 1 or locks is self._local) else ():
-            locks.unlock(part)  # the first parts may be granted, or the table marked as contested
-        if outcome == DEADLOCK and not request.mode & IMPLICIT:
+            if outcome != GRANTED and (outcome != BUSY or len(requests) > 1 or requests[0].is_strong):
+                for request in requests:
+                    locks.unlock(request)
+        if outcome == DEADLOCK and not requests[0].mode & IMPLICIT:
             self.counters.deadlocks += 1
             raise _deadlock("The transaction waits for a lock whose holder waits for this transaction.")
         self.grants += outcome == GRANTED
         return outcome == GRANTED
 
-    def _wait(self, locks: Locks, request: LockRequest, call: Call) -> object:
-        began = monotonic()
-        self.awaited = None if request.space == _NO_LOCK else (request, time())
+    def _wait(self, locks: Locks, requests: Sequence[LockRequest], call: Call) -> object:
+        began, request = monotonic(), requests[0]
+        self.awaited = None if request.space == _NO_LOCK else (requests, time())
         self.on_wait()
         ends = began + self.lock_timeout_s if request.waits and request.mode & EXPLICIT else inf
         is_mixed = locks is self.manager.local and len(self._used) > 1
@@ -306,7 +287,7 @@ class LockOwner:
                 if is_mixed and monotonic() >= began + MIXED_WAIT_S:
                     self.counters.deadlocks += 1
                     raise _deadlock(f"The transaction has waited {MIXED_WAIT_S:g} s for a row of a node-local table.")
-                locks.poll(request)
+                locks.poll(*requests)
                 if self.while_waiting is not None:
                     self.while_waiting()
             self.check_cancelled()
@@ -341,14 +322,14 @@ class LockOwner:
         """Release the locks that were taken since a position."""
         while len(self._journal) > position:
             locks, request = self._journal.pop()
-            self._held.get((request.space, request.mode), set()).difference_update(request.keys)
+            self._held_keys(request.space, request.mode).difference_update(request.keys)
             locks.unlock(request)
 
     def _unlock_some(self, position: int, choose: Callable[[LockRequest], set[Hashable]]) -> None:
         """Release the chosen keys of the requests from a position on."""
         for locks, request in self._journal[position:]:
             if keys := choose(request):
-                self._held.get((request.space, request.mode), set()).difference_update(keys)
+                self._held_keys(request.space, request.mode).difference_update(keys)
                 request.keys = request.keys - keys
                 locks.unlock(LockRequest(self.owner, request.space, keys, request.mode))
 
@@ -357,7 +338,7 @@ class LockOwner:
             self.weak.popitem()
         if self.contested or self._holder.registered:  # in this order; see `WeakLocks`
             for request, cluster_wide in self.manager.weak.to_release(self._holder):
-                if not request.keys <= self._held.get((request.space, request.mode), set()):  # LOCK TABLE has it too
+                if not request.keys <= self._held_keys(request.space, request.mode):  # LOCK TABLE has it too
                     ((cluster_wide and self.manager.cluster) or self._local).unlock(request)
 
     def release(self) -> None:

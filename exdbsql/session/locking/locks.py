@@ -1,8 +1,4 @@
-"""The row locks of a session: waiting locks, SKIP LOCKED and NOWAIT, and priority after repeated conflicts.
-
-With ``row_locks = wait``, a statement locks rows before it changes them (:mod:`exdbsql.engine.txn.row_locks`). In a
-cluster, the locks of new keys and referenced rows are queued, so that they share a round trip. The queue is settled
-before another lock request, a new snapshot, another statement and the end of the statement.
+"""The locks of a transaction at its start, its savepoints and its commit, and priority after repeated conflicts.
 
 An optimistic commit takes locks only on *guarded* tables and rows, which another transaction has recently locked.
 """
@@ -10,12 +6,11 @@ An optimistic commit takes locks only on *guarded* tables and rows, which anothe
 import random
 import weakref
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
-from functools import lru_cache
 from math import inf
 from time import monotonic
-from typing import Any, Final
+from typing import Final
 
 from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, is_guarded
 from exdbsql.cluster.threads import fibers
@@ -29,27 +24,19 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
-from exdbsql.engine.txn.row_locker import Need, Space, is_written_by_others
-from exdbsql.engine.txn.row_locks import changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base import lock_modes as modes
-from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY, SHARED
+from exdbsql.schema.base.lock_modes import COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
 from exdbsql.schema.errors import ClusterError, ConflictError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_manager import LockManager
-from exdbsql.session.locking.lock_owner import LockOwner, Wanted
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.locking.priority import TABLE_LOSSES, Losses
+from exdbsql.session.locking.statement_locks import StatementLocks
 from exdbsql.session.transactions.notifications import SessionNotifications
 
 ATTEMPTS: Final = 100
 """How often the node runs a statement or a READ COMMITTED transaction before it reports a conflict."""
-
-_COVERING: Final = {
-    KEY_SHARE: (SHARED, modes.NO_KEY_UPDATE, modes.FOR_UPDATE, modes.UPDATED, modes.REPLACED),
-    modes.UPDATED: (modes.NO_KEY_UPDATE, modes.FOR_UPDATE, modes.REPLACED),
-}
-"""The locks that make a request to the leader unnecessary."""
 
 _COMMIT_MODES: Final = {modes.REPLACED: modes.COMMIT_REPLACE, KEY_SHARE: modes.COMMIT_REFERENCE}
 
@@ -59,7 +46,7 @@ Mark = tuple[int, int, int, int]
 NO_LOCKS: Final[Mark] = (0, 0, 0, 0)
 
 
-class SessionLocks(LockOwner):
+class SessionLocks(StatementLocks):
     """Implements :class:`~exdbsql.engine.txn.row_locker.RowLocker` and the session's hooks.
 
     Attributes:
@@ -71,8 +58,6 @@ class SessionLocks(LockOwner):
         selected: the rows that the running statement has selected for locking.
         ordered: the source of sequence values if `sequence_allocation` is ``ordered`` in a cluster, else None.
         effects: functions that undo what the running statement has done outside its transaction, if a conflict ends it.
-        repeated: the running INSERT of a trigger, if it may leave its locks in the queue for its next run; or None.
-        queued_by: the value of `repeated` at the last addition to the queue, or None if the queue is empty.
     """
 
     __slots__ = (
@@ -102,9 +87,6 @@ class SessionLocks(LockOwner):
         self.losses: Losses | None = None
         self._has_lost = False
         self._refusal: ConflictError | None = None
-        self.repeated: object = None
-        self.queued_by: object = None
-        self._queue: list[tuple[Sequence[Need], Callable[[], None]]] = []
 
     def refresh(self, settings: Settings) -> None:
         """Apply changed settings."""
@@ -130,89 +112,6 @@ class SessionLocks(LockOwner):
         """Undo the `effects` before a new attempt."""
         while self.effects:
             self.effects.pop()()
-
-    def lock(self, needs: Iterable[Need], *, waits: bool = True) -> bool:
-        """Take locks in one request. Without `waits`, return False if one is busy; earlier ones may stay."""
-        if self._queue:
-            self.settle()
-        return self.acquire_all(self._wanted(needs), waits=waits)
-
-    def _wanted(self, needs: Iterable[Need]) -> list[Wanted]:
-        """Choose the lock table of each need, and leave out what the transaction's other locks cover."""
-        held, wanted = self._held, list[Wanted]()
-        owned = held.get((modes.RELATIONS, modes.ACCESS_EXCLUSIVE_LOCK), ())
-        for space, keys, mode in needs:
-            store = self._engine.tables_by_id.get(space[1])
-            if store is None or space[1] in owned:
-                continue
-            for other in _COVERING.get(mode, ()) if held and not self.manager.is_standalone else ():
-                if (covered := held.get((space, other))) and (mode == KEY_SHARE or not _may_free_values(store)):
-                    keys = [key for key in keys if key not in covered]
-            if keys:
-                wanted.append((space, keys, mode, store.kind is REPLICATED))
-        return wanted
-
-    def lock_soon(self, needs: Sequence[Need], verify: Callable[[], None]) -> None:
-        """Take locks and then call `verify`, at the latest in `settle`."""
-        if self.manager.is_standalone:
-            self.lock(needs)
-            verify()
-        else:
-            self._queue.append((needs, verify))
-            self.queued_by, self.active = self.repeated, True
-
-    def settle(self) -> None:
-        """Take the queued locks in one request, and verify them."""
-        if queue := self._queue:
-            self._queue, self.queued_by = [], None
-            merged: dict[tuple[Space, int], list[Any]] = {}
-            for needs, _ in queue:
-                for space, keys, mode in needs:
-                    merged.setdefault((space, mode), []).extend(keys)
-            self.lock([(space, keys, mode) for (space, mode), keys in merged.items()])
-            for _, verify in queue:
-                verify()
-
-    def end_statement(self) -> None:
-        """Call `settle`, unless an enclosing statement will."""
-        if self._queue and self.repeated is None:
-            self.settle()
-
-    def reach_server(self, space: Space) -> None:
-        """Bring this node up to date with the transactions that have released locks in a space."""
-        self.settle()
-        if (store := self._engine.tables_by_id.get(space[1])) is not None:
-            self.acquire(space, (), modes.PROBE, cluster_wide=store.kind is REPLICATED)
-
-    def unlock(self, needs: Sequence[Need]) -> None:
-        """Release locks of the latest request."""
-        keys = {(space, mode): keys for space, keys, mode in needs}
-        self._unlock_some(self.position - 1, lambda one: one.keys.intersection(keys.get((one.space, one.mode), ())))
-
-    def claim(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
-        """Lock all the rows without waiting, or return False and lock none. An optimistic session refuses changed rows."""
-        if not transaction.is_shared(store):
-            return True
-        space, mode = rows_of(store), mode if self.waits else SHARED if mode & (SHARED | KEY_SHARE) else CLAIM
-        keys = [key for key in keys if not self.holds(space, key, mode)]
-        if not keys or transaction.former is not None:  # A replay must select the same rows.
-            return not keys
-        if is_written_by_others(self._engine.snapshots, transaction, store, keys):
-            return False
-        if not self.waits and _has_changed(transaction, store, keys, mode):
-            return False
-        position = self.position
-        if not self.lock([(space, keys, mode)], waits=False):
-            return False
-        if not self.waits and _has_changed(transaction, store, keys, mode):  # The last holder has just committed.
-            self.unlock_from(position)
-            return False
-        return True
-
-    def lock_sequence(self, sequence_id: int) -> None:
-        """With waiting locks, wait for uncommitted DDL on a sequence, and delay later DDL until the transaction ends."""
-        if self.waits and (wanted := _use_of_sequence(sequence_id)) not in self.weak:
-            self.lock_weakly(wanted)
 
     def share(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
         """Require that selected rows stay unchanged until the commit."""
@@ -269,12 +168,11 @@ class SessionLocks(LockOwner):
             if store.changed_at > snapshot and store.changed_keys(snapshot, writes):
                 return  # The commit fails without waiting.
         needs = [need for store, writes in changes for need in commit_needs(transaction, store, writes)]
-        wanted = self._wanted((space, keys, _COMMIT_MODES.get(mode, COMMIT)) for space, keys, mode in needs)
-        for space, keys, mode, wide in sorted(wanted, key=lambda one: one[0]):
-            own = self._held.get((space, PRIORITY), set())
+        for space, keys, mode in sorted(needs, key=lambda need: need[0]):
+            own = self._held_keys(space, PRIORITY)
             if ALL in own or own.issuperset(keys) or not (locks_all or is_guarded(guarded, space, keys)):
                 continue
-            if not self.acquire(space, keys, mode, cluster_wide=wide):
+            if not self.lock([(space, keys, _COMMIT_MODES.get(mode, COMMIT))]):
                 name = self._engine.tables_by_id[space[1]].name if space[1] in self._engine.tables_by_id else ""
                 raise self.locked(f"a row of table {name}", name, began)
 
@@ -333,7 +231,7 @@ class SessionLocks(LockOwner):
 
     def rollback_to(self, mark: Mark) -> None:
         """Release the locks taken since a savepoint."""
-        self._queue, self.queued_by = [], None
+        self._drop_queue()
         self.unlock_from(mark[0])
         self._unlock_weak_from(mark[1])
         if mark[:2] == NO_LOCKS[:2]:
@@ -355,17 +253,3 @@ class SessionLocks(LockOwner):
         if not self._has_lost:
             self.losses = None
             self.active = False
-
-
-@lru_cache(1024)
-def _use_of_sequence(sequence_id: int) -> modes.TableLocks:
-    return frozenset([(sequence_id, modes.ROW_EXCLUSIVE_LOCK)])
-
-
-def _may_free_values(store: TableStore) -> bool:
-    """Whether an update that keeps all key columns can free a value. Checks wait for UPDATED, but not for FOR UPDATE."""
-    return bool(store.exclusions) or any(index.is_computed for index in store.unique_indexes)
-
-
-def _has_changed(transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int) -> bool:
-    return store.dropped or bool(changed_rows(transaction, store, keys, mode, transaction.snapshot))

@@ -44,13 +44,18 @@ class _Draw:
 
 
 class OrderedSequences:
-    """The :class:`~exdbsql.engine.txn.session_sequences.OrderedSource` of one session."""
+    """The :class:`~exdbsql.engine.txn.session_sequences.OrderedSource` of one session.
+
+    Attributes:
+        runs_ahead: how many more runs of the statement the client has already sent. They share its draws.
+    """
 
     def __init__(self, locks: LockOwner, database: SessionOwner) -> None:
-        self._inserted: str | None = None
+        self.runs_ahead = 0
+        self._planned: PlannedStatement | None = None
         self._locks, self._database, self._engine = locks, database, database.engine
         self._draws: dict[int, _Draw] = {}
-        self._in_statement = self._is_node_local = False
+        self._in_statement = False
         self._expected = 1
 
     def run(
@@ -64,12 +69,9 @@ class OrderedSequences:
         if self._in_statement:
             return function(*arguments)
         try:
-            self._in_statement, self._expected = True, rows or 1
-            if planned is not None and planned.writes:
-                self._is_node_local = _is_node_local(planned)
-                self._inserted = planned.statement.written_table if planned.shape.kind == "INSERT" else None
+            self._in_statement, self._expected, self._planned = True, rows or 1, planned
             result = function(*arguments)
-            if self._draws:
+            if self._draws and not self.runs_ahead:
                 self._give_back()
             return result
         except Error:
@@ -77,9 +79,16 @@ class OrderedSequences:
                 self._give_back()
             raise
         finally:
-            self._in_statement = self._is_node_local = False
-            self._expected, self._inserted = 1, None
-            self._draws.clear()
+            self._in_statement, self._expected, self._planned = False, 1, None
+            if not self.runs_ahead:
+                self._draws.clear()
+            for draw in self._draws.values():
+                draw.total = 0
+
+    def end_runs(self) -> None:
+        """Drop the values of `runs_ahead` that will not take place."""
+        self.runs_ahead = 0
+        self._draws.clear()
 
     def from_blocks(self, planned: PlannedStatement, demand: dict[Sequence, int]) -> dict[Sequence, int]:
         """The part of a short change's demand that this node's blocks must meet."""
@@ -110,13 +119,14 @@ class OrderedSequences:
         draw, version, grants = self._draws.get(sequence.id), self._engine.head[0], self._locks.grants
         if draw is not None and draw.version != version and draw.grants != grants:
             self._give_back()
-            draw, self._expected = None, 1
+            draw, self._expected, self.runs_ahead = None, 1, 0
         if draw is not None and (value := next(draw.values, None)) is not None:
             return value
-        if self._is_node_local or not self._is_ordered(sequence):
+        if (self._planned and _is_node_local(self._planned)) or not self._is_ordered(sequence):
             return None
         total = 0 if draw is None else draw.total
         number = self._expected - total if total < self._expected else max(self._expected, min(total, LARGEST_GUESS))
+        number += min(self.runs_ahead * self._expected, LARGEST_GUESS)
         spaces = self._key_spaces(sequence) if number == 1 else ()
         answer = self._call(SequenceCall(self._locks.owner, sequence.id, number, spaces=spaces))
         if answer == EXHAUSTED:
@@ -133,7 +143,10 @@ class OrderedSequences:
 
     def _key_spaces(self, sequence: Sequence) -> tuple[Space, ...]:
         """The lock space of the rows that the statement inserts, if the sequence gives their whole primary key."""
-        store = self._engine.tables.get(self._inserted or "") if self._locks.waits else None
+        planned = self._planned
+        if planned is None or planned.shape.kind != "INSERT" or not self._locks.waits:
+            return ()
+        store = self._engine.tables.get(planned.statement.written_table or "")
         if store is None or (key := store.definition.primary_key) is None:
             return ()
         return (rows_of(store),) if (store.name, *key.columns) == sequence.owned_by else ()

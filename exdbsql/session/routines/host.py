@@ -183,6 +183,7 @@ class SessionHost:
     def notice(self, notice: Notice) -> None:
         """Queue a message for the client. A replayed statement has sent it already."""
         if not self._block.is_replaying:
+            self._block.locks.before_volatile()
             self.session.notice(notice)
 
     # Transactions

@@ -73,7 +73,7 @@ class NestedPlan:
             plans.authorization.authorize(planned)
         statement = planned.statement
         columns = None if statement.columns is None else tuple((one.name, one.type) for one in statement.columns)
-        self._only_inserts = planned.shape.kind == "INSERT" and not (planned.read_tables or statement.calls_routines)
+        self._only_inserts = planned.only_inserts
         self.called = statement.procedure and statement.procedure.routine
         if columns != self.columns:
             self.columns = columns
@@ -115,7 +115,7 @@ class NestedPlan:
         activation.running = None if planned.is_call else planned
         activation.subtransactions += self._is_dynamic  # A procedure that EXECUTE calls cannot commit.
         if self._only_inserts and txn.trigger_depth and not stack.handlers:
-            locks.repeated = self
+            locks.repeated = planned
         try:
             outcome: list[Row] | int = planned.statement.call(txn, planned.literals + values)
             return outcome
@@ -137,7 +137,7 @@ class NestedPlan:
         planned, plans, locks = self.planned, self._plans, self._locks
         self._stack.unused = None
         follows = txn.isolation == READ_COMMITTED and self._stack.wants_snapshot(txn)
-        if locks.queued_by is self:  # An INSERT reads nothing, and its locks reveal each commit that matters to it.
+        if locks.queued_by is planned:  # An INSERT reads nothing, and its locks reveal each commit that matters to it.
             follows = False
         elif locks.waits:
             locks.settle()

@@ -80,7 +80,7 @@ class Activity:
         if not is_active:
             public |= {"wait_event_type": "Client", "wait_event": "ClientRead"}
         elif awaited is not None:
-            public |= {"wait_event_type": "Lock", "wait_event": lock_type(awaited[0].space)}
+            public |= {"wait_event_type": "Lock", "wait_event": lock_type(awaited[0][0].space)}
         changed = started if is_active or not started else max(started, other.timer.ended)
         in_transaction = is_active or other.block.is_open
         if other.client is not None:

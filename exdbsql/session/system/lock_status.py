@@ -72,22 +72,21 @@ def blocking_pids(database: SessionRegistry, pid: int) -> list[int]:
     awaited = next((session.coordination.awaited for session in sessions if session.pid == pid), None)
     if awaited is None:
         return []
-    request, is_behind = awaited[0], False
-    owners = set(database.locks.local.blockers(request.owner))
+    requests, waiter, is_behind = awaited[0], awaited[0][0].owner, False
+    owners = set(database.locks.local.blockers(waiter))
     cluster = database.locks.cluster
     for lock in () if owners or cluster is None else cluster.listing():  # the waiting ones are in order of arrival
-        if lock.owner == request.owner:
+        if lock.owner == waiter:
             is_behind |= not lock.granted
-        elif (
-            (lock.granted or not is_behind)
-            and lock.space == request.space
-            and lock.mode & modes.CONFLICTS[request.mode]
-            and (lock.key is ALL or ALL in request.keys or _has_key(request, lock))
-        ):
+        elif (lock.granted or not is_behind) and any(_conflicts(request, lock) for request in requests):
             owners.add(lock.owner)
     return sorted(session.pid for session in sessions if session.coordination.owner in owners)
 
 
-def _has_key(request: LockRequest, lock: LockInfo) -> bool:
-    """Whether a request has the key of a lock, or one that conflicts with it. The request is not changed."""
+def _conflicts(request: LockRequest, lock: LockInfo) -> bool:
+    """Whether a lock excludes a request. Another thread owns the request, so its keys are copied."""
+    if lock.space != request.space or not lock.mode & modes.CONFLICTS[request.mode]:
+        return False
+    if lock.key is ALL or ALL in request.keys:
+        return True
     return not LockRequest(lock.owner, lock.space, (lock.key,), lock.mode).keys.isdisjoint(tuple(request.keys))

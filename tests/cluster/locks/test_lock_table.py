@@ -100,9 +100,17 @@ def test_a_wait_for_writers_neither_delays_nor_awaits_later_ones():
         return table.acquire(LockRequest((1, session), RELATIONS, {7}, ROW_EXCLUSIVE_LOCK))
 
     table.grant(LockRequest((1, -1), RELATIONS, {7}, UNREPORTED))
-    table.acquire_all([LockRequest((0, 1), RELATIONS, {7}, AWAIT_WRITERS)], outcomes.append)
+    table.acquire(LockRequest((0, 1), RELATIONS, {7}, AWAIT_WRITERS))
+    table.notify_later((0, 1), outcomes.append)
     assert write(1) == GRANTED
     table.release((1, -1))
     assert (write(2), outcomes) == (GRANTED, [])
     table.release((1, 1))
     assert (outcomes, [lock.owner for lock in table.listing()]) == ([GRANTED], [(1, 2)])
+
+
+def test_a_table_stays_contested_while_an_earlier_request_of_its_call_waits():
+    table = LockTable()
+    table.acquire(LockRequest((1, 1), RELATIONS, {7}, ROW_EXCLUSIVE_LOCK))
+    table.acquire(*[LockRequest((0, 1), RELATIONS, {one}, AWAIT_WRITERS) for one in (7, 8)])
+    assert table.strong_tables() == {7, 8}

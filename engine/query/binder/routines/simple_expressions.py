@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import NamedTuple
 
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.functions.user_functions import UserFunctions
-from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import OneRow, Plan, Project, walk
-from exdbsql.engine.query.ir.volatility import require_isolated
+from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.plan import OneRow, Plan, Project, rewrite, walk
+from exdbsql.engine.query.ir.volatility import require_isolated, volatile_functions
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -56,6 +57,16 @@ def bind_expression(
             return None
         if context.is_isolated:
             require_isolated(plan)
-        return SimpleExpression(plan.exprs[0], tuple(uses.uses), context)
+        return SimpleExpression(rewrite(plan.exprs[0], _after_queued_locks), tuple(uses.uses), context)
 
     return deeply(bind)
+
+
+def _after_queued_locks(expr: Expr) -> Expr | None:
+    """Make a volatile call wait for the locks of the routine's earlier statements, as a new statement would."""
+    if not (
+        isinstance(expr, Call) and expr.volatility == "volatile" and expr.routine is None and volatile_functions(expr)
+    ):
+        return None
+    template = f"(txn.takes_locks and txn.locker.before_volatile() or ({expr.template}))"
+    return replace(expr, template=template, args=rewrite(expr.args, _after_queued_locks))

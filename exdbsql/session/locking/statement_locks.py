@@ -1,0 +1,199 @@
+"""The row locks that a statement takes before it changes or returns rows (:mod:`exdbsql.engine.txn.row_locks`).
+
+In a cluster, the locks of new keys and referenced rows are queued, so that they share a round trip.
+
+1. The queue is settled before another row lock, a new snapshot, another statement and the end of the statement.
+2. A *repeated* INSERT, which reads nothing, may leave its locks in the queue for its next run. Its caller settles the
+   queue before anything else can observe their outcome.
+3. If that INSERT reads the clock or a sequence, it leaves no lock on a referenced row. The next run must follow the
+   commit of that row's holder. A wait for a new key either ends in an error, or its holder has not stored the key.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Sequence
+from functools import lru_cache
+from typing import Any, Final, NamedTuple
+
+from exdbsql.cluster.locks.table import LockRequest
+from exdbsql.commands.planning.statement_cache import PlannedStatement
+from exdbsql.common.cancellation import Cancellation
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.txn.lock_needs import rows_of
+from exdbsql.engine.txn.row_locker import Need, Space, is_written_by_others
+from exdbsql.engine.txn.row_locks import changed_rows
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.base.lock_modes import CLAIM, KEY_SHARE, SHARED
+from exdbsql.schema.model.table import REPLICATED
+from exdbsql.session.locking.lock_manager import LockManager, Locks
+from exdbsql.session.locking.lock_owner import LockOwner
+
+_COVERING: Final = {
+    KEY_SHARE: (SHARED, modes.NO_KEY_UPDATE, modes.FOR_UPDATE, modes.UPDATED, modes.REPLACED),
+    modes.UPDATED: (modes.NO_KEY_UPDATE, modes.FOR_UPDATE, modes.REPLACED),
+}
+"""The locks that make a request to the leader unnecessary."""
+
+
+class _Queued(NamedTuple):
+    needs: Sequence[Need]
+    verify: Callable[[], None]
+    run: int | None
+
+
+class StatementLocks(LockOwner):
+    """The requests of a session's statements, and their queue.
+
+    Attributes:
+        repeated: the running INSERT, if it may leave its locks in the queue for its next run; or None.
+        queued_by: the value of `repeated` at the last addition to the queue, or None if the queue is empty.
+        run: identifies the running statement of a client's pipeline, or is None.
+        failed_run: the `run` whose queued lock has last caused an error.
+    """
+
+    def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
+        super().__init__(manager, engine, running)
+        self.repeated: PlannedStatement | None = None
+        self.queued_by: PlannedStatement | None = None
+        self.run: int | None = None
+        self.failed_run: int | None = None
+        self._queue: list[_Queued] = []
+        self._has_left_locks = False
+
+    def lock(self, needs: Iterable[Need], *, waits: bool = True) -> bool:
+        """Take locks with one call of each lock table. Without `waits`, return False if one is busy; others may stay."""
+        if self._queue:
+            self.settle()
+        held = self._held
+        calls: dict[Locks, list[LockRequest]] = {}
+        for space, keys, mode in needs:
+            if keys and (store := self._engine.tables_by_id.get(space[1])) is not None:
+                keys = self._missing(store, space, keys, mode) if space in held or modes.RELATIONS in held else [*keys]
+                if keys:
+                    locks = (store.kind is REPLICATED and self.manager.cluster) or self._local
+                    calls.setdefault(locks, []).append(LockRequest(self.owner, space, keys, mode, waits))
+        is_granted = True
+        for locks, requests in calls.items():
+            is_granted = is_granted and self._acquire(locks, requests)
+        return is_granted
+
+    def _missing(self, store: TableStore, space: Space, keys: Collection[Any], mode: int) -> list[Any]:
+        """The keys that no lock of the transaction covers."""
+        if space[1] in self._held_keys(modes.RELATIONS, modes.ACCESS_EXCLUSIVE_LOCK):
+            return []
+        missing, covering = [*keys], () if self.manager.is_standalone else _COVERING.get(mode, ())
+        for other, held in self._held.get(space, {}).items():
+            if other == mode or (other in covering and (mode == KEY_SHARE or not _may_free_values(store))):
+                missing = [key for key in missing if key not in held]
+        return missing
+
+    def lock_soon(self, needs: Sequence[Need], verify: Callable[[], None]) -> None:
+        """Take locks and then call `verify`, at the latest in `settle`."""
+        if self.manager.is_standalone:
+            self.lock(needs)
+            verify()
+            return
+        if self.repeated is not None and self.repeated.statement.volatile_functions.get():
+            for space, keys, mode in needs:
+                store = self._engine.tables_by_id.get(space[1])
+                if mode == KEY_SHARE and store is not None and self._missing(store, space, keys, mode):
+                    self.repeated = None  # rule 3
+        self._queue.append(_Queued(needs, verify, self.run))
+        self.queued_by, self.active = self.repeated, True
+
+    def settle(self) -> None:
+        """Take the queued locks, and verify them."""
+        if queue := self._queue:
+            self._queue, self.queued_by = [], None
+            self._settle(queue)
+            self.failed_run = None
+
+    def _settle(self, queue: list[_Queued]) -> None:
+        """A request waits only for the locks of one run, so that a timeout or a deadlock names that run."""
+        merged: dict[tuple[Space, int], list[Any]] = {}
+        for entry in queue:
+            for space, keys, mode in entry.needs:
+                merged.setdefault((space, mode), []).extend(keys)
+        self.failed_run = queue[0].run
+        if self.lock(
+            [(space, keys, mode) for (space, mode), keys in merged.items()], waits=queue[0].run == queue[-1].run
+        ):
+            for entry in queue:
+                self.failed_run = entry.run
+                entry.verify()
+        else:
+            self._settle(queue[: len(queue) // 2])
+            self._settle(queue[len(queue) // 2 :])
+
+    def abandon_queue(self) -> None:
+        """Count the first queued run as failed, and forget the queue. The transaction must fail."""
+        if self._queue:
+            self.failed_run, self._queue, self.queued_by = self._queue[0].run, [], None
+
+    def _drop_queue(self) -> None:
+        """Forget the queued locks of a failed statement. The earlier runs of a pipeline still need their outcome."""
+        self._queue, self.queued_by = [entry for entry in self._queue if entry.run != self.run], None
+
+    def end_statement(self) -> None:
+        """Call `settle`, unless an enclosing statement will."""
+        if self._queue:
+            self._has_left_locks = self.repeated is not None
+            if self.repeated is None:
+                self.settle()
+
+    def before_volatile(self) -> None:
+        """Settle the locks that ended statements have left in the queue."""
+        if self._has_left_locks:
+            self._has_left_locks = False
+            self.settle()
+
+    def reach_server(self, space: Space) -> None:
+        """Bring this node up to date with the transactions that have released locks in a space."""
+        self.settle()
+        if self._is_replicated(space[1]):
+            self._reach_leader()
+
+    def unlock(self, needs: Sequence[Need]) -> None:
+        """Release locks of the latest request."""
+        keys = {(space, mode): keys for space, keys, mode in needs}
+        self._unlock_some(self.position - 1, lambda one: one.keys.intersection(keys.get((one.space, one.mode), ())))
+
+    def claim(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
+        """Lock all the rows without waiting, or return False and lock none. An optimistic session refuses changed rows."""
+        if not transaction.is_shared(store):
+            return True
+        space, mode = rows_of(store), mode if self.waits else SHARED if mode & (SHARED | KEY_SHARE) else CLAIM
+        keys = [key for key in keys if key not in self._held_keys(space, mode)]
+        if not keys or transaction.former is not None:  # A replay must select the same rows.
+            return not keys
+        if is_written_by_others(self._engine.snapshots, transaction, store, keys):
+            return False
+        if not self.waits and _has_changed(transaction, store, keys, mode):
+            return False
+        position = self.position
+        if not self.lock([(space, keys, mode)], waits=False):
+            return False
+        if not self.waits and _has_changed(transaction, store, keys, mode):  # The last holder has just committed.
+            self.unlock_from(position)
+            return False
+        return True
+
+    def lock_sequence(self, sequence_id: int) -> None:
+        """With waiting locks, wait for uncommitted DDL on a sequence, and delay later DDL until the transaction ends."""
+        if self.waits and (wanted := _use_of_sequence(sequence_id)) not in self.weak:
+            self.lock_weakly(wanted)
+
+
+@lru_cache(1024)
+def _use_of_sequence(sequence_id: int) -> modes.TableLocks:
+    return frozenset([(sequence_id, modes.ROW_EXCLUSIVE_LOCK)])
+
+
+def _may_free_values(store: TableStore) -> bool:
+    """Whether an update that keeps all key columns can free a value. Checks wait for UPDATED, but not for FOR UPDATE."""
+    return bool(store.exclusions) or any(index.is_computed for index in store.unique_indexes)
+
+
+def _has_changed(transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int) -> bool:
+    return store.dropped or bool(changed_rows(transaction, store, keys, mode, transaction.snapshot))
