@@ -184,7 +184,7 @@ class MessageHandler:
         else:
             series = self._series
             if self._runs_ahead or series.plan is not None:
-                series.begin_run(portal.statement.plan, self._runs_ahead)
+                series.begin_run(portal.statement.text, self._runs_ahead)
             self._execution.start(portal, is_last)
             if series.plan is not None:
                 series.end_run(self._runs_ahead)

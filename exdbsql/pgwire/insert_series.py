@@ -54,10 +54,11 @@ class InsertSeries:
         self._session, self._locks, self._output = session, session.coordination, output
         self._grants = -1
 
-    def begin_run(self, plan: PlannedStatement | None, ahead: int) -> None:
+    def begin_run(self, sql: str, ahead: int) -> None:
         """Prepare for an Execute after which the same statement runs `ahead` more times."""
         locks = self._locks
         if self.plan is None:
+            plan = self._session.known_plan(sql)  # Bind has locked its tables, so it stays valid.
             if plan is None or not (locks.waits and plan.writes_replicated and plan.only_inserts):
                 return
             self.plan, self._output.before_flush, self._grants = plan, self._settle, -1

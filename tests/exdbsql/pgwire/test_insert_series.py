@@ -122,7 +122,7 @@ def test_a_run_meets_an_open_change(cluster, holder, client, monkeypatch, seed):
 
 
 @pytest.mark.parametrize(
-    ("seed", "check"), list(enumerate(["rows.verify_keys", "rows.verify_values", "references._verify_parents"]))
+    ("seed", "check"), list(enumerate(["rows._verify_keys", "rows._verify_values", "references._verify_parents"]))
 )
 def test_a_missing_check_is_detected(cluster, holder, client, monkeypatch, seed, check):
     monkeypatch.setattr(f"exdbsql.engine.txn.writes.{check}", lambda *_: None)
@@ -143,9 +143,10 @@ def test_the_runs_share_their_requests(cluster, holder, client):
     before = client.session.coordination.grants
     assert client.ask(series() + SYNC) == ["C"] * ROWS
     assert client.session.coordination.grants == before + 1
-    answers = client.ask(series([1] * ROWS, "INSERT INTO entry (parent) VALUES (nullif($1, 1)) RETURNING id") + SYNC)
+    client.ask(series([1] * ROWS, "INSERT INTO entry (parent) VALUES (nullif($1, 1))") + SYNC)
     (following,) = holder.execute("SELECT nextval('entry_id_seq')").fetchone()
-    assert answers[::2] == [f"D:{value}" for value in range(following - ROWS, following)]
+    keys = holder.execute("SELECT id FROM entry WHERE parent IS NULL ORDER BY id").fetchall()
+    assert keys == [(key,) for key in range(following - ROWS, following)]
     assert client.session.coordination.grants == before + 2
 
 
