@@ -71,7 +71,7 @@ class StatementLocks(LockOwner):
             if keys and (store := self._engine.tables_by_id.get(space[1])) is not None:
                 keys = self._missing(store, space, keys, mode) if space in held or modes.RELATIONS in held else [*keys]
                 if keys:
-                    locks = (store.kind is REPLICATED and self.manager.cluster) or self._local
+                    locks: Locks = (store.kind is REPLICATED and self.manager.cluster) or self._local
                     calls.setdefault(locks, []).append(LockRequest(self.owner, space, keys, mode, waits))
         is_granted = True
         for locks, requests in calls.items():
