@@ -41,7 +41,6 @@ def test_the_id_depends_on_the_shape_only():
 @pytest.mark.parametrize("begin", [None, "BEGIN", "BEGIN ISOLATION LEVEL READ COMMITTED"])
 def test_calls_and_rows_are_exact_while_times_are_sampled(admin, database, begin, monkeypatch):
     monkeypatch.setattr("exdbsql.session.statement_timer.FAST_S", 60)
-    monkeypatch.setattr("exdbsql.session.pipeline.FAST_S", 60)
     before = database.statistics.totals().commits
     for i in range(400):
         if begin:

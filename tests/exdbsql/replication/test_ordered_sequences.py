@@ -10,8 +10,6 @@ import exdbsql
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.server import LockServer
-from exdbsql.session.pipeline import Pipeline
-from exdbsql.session.routines.statements import NestedPlan
 from exdbsql.session.transactions.consistency import Consistency
 from waiting import eventually
 
@@ -116,14 +114,14 @@ def test_open_transactions_count_in_turn(cons, isolation, row_locks):
 
 
 @pytest.mark.parametrize(
-    "sql",
+    ("sql", "trips"),
     [
-        "INSERT INTO child (item, code) VALUES (1, ?)",
-        "INSERT INTO child (item, code) VALUES (1, ?), (1, NULL), (NULL, NULL) RETURNING id",
-        "INSERT INTO child (item, code) VALUES (1, ?) ON CONFLICT (code) DO NOTHING",
+        ("INSERT INTO child (item, code) VALUES (1, ?)", 2),
+        ("INSERT INTO child (item, code) VALUES (1, ?), (1, NULL), (NULL, NULL) RETURNING id", 2),
+        ("INSERT INTO child (item, code) VALUES (1, ?) ON CONFLICT (code) DO NOTHING", 3),
     ],
 )
-def test_values_travel_with_the_locks(cons, requests, sql):
+def test_an_insert_draws_once_and_batches_its_locks(cons, requests, sql, trips):
     run(cons[0], "INSERT INTO item DEFAULT VALUES")
     columns = "item int REFERENCES item, code int UNIQUE, token uuid UNIQUE DEFAULT gen_random_uuid()"
     everywhere(cons, f"CREATE TABLE child (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, {columns})")
@@ -137,21 +135,19 @@ def test_values_travel_with_the_locks(cons, requests, sql):
     eventually(lambda: not cons[0].session.coordination.contested, "the DDL's table locks have ended")
     requests.clear()
     run(cons[0], sql, 10)
-    assert requests == [messages.DRAW]
+    assert (requests[0], len(requests)) == (messages.DRAW, trips)
     assert run(cons[1], "SELECT max(id) = count(*) FROM child") == [True]
 
 
 @pytest.mark.parametrize("key", ["PRIMARY KEY", ""])
-def test_a_short_form_draws_with_its_locks_and_a_failed_one_takes_one_value(cons, requests, monkeypatch, key):
+def test_a_draw_locks_the_primary_key_and_a_failed_insert_takes_one_value(cons, requests, key):
     everywhere(cons, f"CREATE TABLE note (id serial {key}, code int UNIQUE)")
     con, sql = cons[0], "INSERT INTO note (code) VALUES (?) RETURNING id"
     assert [run(con, sql, code) for code in (1, 2)] == [[1], [2]]
     eventually(lambda: not con.session.coordination.contested, "the DDL's table locks have ended")
     requests.clear()
-    with monkeypatch.context() as patched:
-        patched.setattr(Pipeline, "_run_guarded", lambda *_: pytest.fail("the general form ran"))
-        assert [run(con, sql, code) for code in (3, None)] == [[3], [4]]
-    assert requests == [messages.DRAW] * 2
+    assert [run(con, sql, code) for code in (3, None)] == [[3], [4]]
+    assert requests == [messages.DRAW, messages.ACQUIRE, messages.DRAW]  # Only the code 3 needs a request.
     with pytest.raises(exdbsql.IntegrityError):
         run(con, sql, 3)
     assert run(con, sql, 6) == [6]
@@ -192,8 +188,11 @@ def test_a_deferred_reference_to_a_locked_row_needs_no_request(cons, requests, p
     assert len(requests) == asked
 
 
-def test_the_locks_that_came_with_a_value_are_held(cons):
+@pytest.mark.parametrize(("level", "runs"), [("read committed", 1), ("repeatable read", 2)])
+def test_the_locks_that_came_with_a_value_are_held(cons, level, runs):
+    """Under REPEATABLE READ, PostgreSQL fails the upsert with 40001. Here it is retried, and takes another value."""
     one, two, _ = cons
+    run(two, f"SET default_transaction_isolation = '{level}'")
     everywhere(cons, "ALTER TABLE item ADD UNIQUE (name)")
     run(one, "BEGIN")
     assert run(one, "INSERT INTO item (name) VALUES ('a') RETURNING id") == [1]
@@ -207,7 +206,7 @@ def test_the_locks_that_came_with_a_value_are_held(cons):
         eventually(lambda: two.session.coordination.awaited, "the second insert waits")
         one.commit()
         waiter.result()
-    assert run(one, "SELECT nextval('item_id_seq')") == [4]  # running again took no further value
+    assert run(one, "SELECT nextval('item_id_seq')") == [3 + runs]
 
 
 BULK = {
@@ -387,15 +386,12 @@ def audit(cons, trigger="TRIGGER audit AFTER UPDATE ON source", rows=500):
         (None, "DO $$ BEGIN FOR i IN 1..500 LOOP INSERT INTO item (name) VALUES (i); END LOOP; END $$"),
     ],
 )
-def test_the_inserts_of_routines_share_draws_and_have_a_short_form(cons, requests, monkeypatch, trigger, sql):
+def test_the_inserts_of_routines_share_draws(cons, requests, trigger, sql):
     if trigger is not None:
         audit(cons, trigger)
-    general, run_general = [], NestedPlan._run_general
-    monkeypatch.setattr(NestedPlan, "_run_general", lambda *given: general.append(1) or run_general(*given))
     requests.clear()
     run(cons[0], sql)
-    assert len(requests) < 500 + 30  # one for the lock of each row
-    assert len(general) < 100
+    assert len(requests) < (30 if trigger else 500 + 30)  # The loop locks each row before it continues.
     assert run(cons[0], "SELECT lastval()") == [500]
     assert run(cons[1], "SELECT id FROM item WHERE name = id::text ORDER BY id") == [*range(1, 501)]
     assert in_turn(cons, "INSERT INTO item DEFAULT VALUES RETURNING id") == [501, 502, 503]
@@ -403,7 +399,7 @@ def test_the_inserts_of_routines_share_draws_and_have_a_short_form(cons, request
 
 @pytest.mark.parametrize("allocation", ["ordered", "blocks"])
 def test_a_routine_with_failing_inserts_takes_no_value_twice(cons, allocation):
-    """The short form gives up at the duplicate name. The last row times out."""
+    """The fifth row has a duplicate name. The last row times out."""
     everywhere(cons, "CREATE TABLE named (id integer PRIMARY KEY, name integer UNIQUE, value serial)")
     run(cons[0], f"SET sequence_allocation = {allocation}")
     run(cons[1], "BEGIN")
@@ -436,8 +432,8 @@ def test_deferred_triggers_wait_for_a_busy_lock(cons):
 
 
 def test_only_the_statements_of_a_routine_that_read_catch_up(cons, monkeypatch):
-    checks, has_lease = [], Consistency.has_lease
-    monkeypatch.setattr(Consistency, "has_lease", lambda self: checks.append(1) or has_lease(self))
+    checks, check = [], Consistency.before_snapshot
+    monkeypatch.setattr(Consistency, "before_snapshot", lambda self, **given: checks.append(check(self, **given)))
     loop = "DO $$ BEGIN FOR i IN 1..200 LOOP INSERT INTO item (name) VALUES ({}); END LOOP; END $$"
     run(cons[0], "BEGIN ISOLATION LEVEL READ COMMITTED")
     run(cons[0], loop.format("i"))

@@ -382,7 +382,7 @@ def test_a_random_key_that_the_program_was_told_stays(pair: tuple[Connection, Co
     two.execute("CREATE TABLE parcel (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), n integer)")
     one.execute("UPDATE t SET price = price + 1 WHERE id = 1")
     told = query(one, "INSERT INTO parcel (n) VALUES (1), (2) RETURNING id, n")
-    for n in (-1, -2, -3):  # repeated, so that it could have a short form
+    for n in (-1, -2, -3):  # repeated, so that its plan is cached
         told = one.execute("INSERT INTO parcel (n) VALUES (?) RETURNING id, n", (n,)).fetchall() + told
     one.executemany("INSERT INTO parcel (n) VALUES (?)", [(3,), (4,)])
     two.execute("UPDATE t SET price = 100 WHERE id = 1")

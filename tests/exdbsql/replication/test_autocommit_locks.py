@@ -1,4 +1,4 @@
-"""Autocommit statements in a cluster leave their row locks to the commit, and still wait as in PostgreSQL."""
+"""Autocommit statements in a cluster lock their rows, and wait as in PostgreSQL."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -23,7 +23,7 @@ def cluster(tmp_path_factory):
 
 @pytest.fixture
 def connections(cluster):
-    """One for each node. Their statements have run often enough to have short forms."""
+    """One for each node. Their statements have cached plans."""
     made = [cluster.connect(node) for node in range(3)]
     for con in made:
         con.execute("SET row_locks = wait")
@@ -38,13 +38,13 @@ def connections(cluster):
         con.close()
 
 
-def test_a_free_row_needs_no_lock_request(connections, monkeypatch):
+def test_a_free_row_needs_one_lock_request(connections, monkeypatch):
     requests, acquire = [], LockServer._acquire
     monkeypatch.setattr(LockServer, "_acquire", lambda *all: (requests.append(all), acquire(*all)))
     connections[0].execute("SELECT pg_advisory_xact_lock(1)")  # it follows the release of the fixture's locks
     requests.clear()
     assert [con.execute(INCREMENT, [1]).fetchall() for con in connections] == [[(1,)], [(2,)], [(3,)]]
-    assert [one for _, _, parts in requests for one in parts if one.space[0] == "row"] == []
+    assert [[*one.order] for _, _, parts in requests for one in parts if one.space[0] == "row"] == [[1]] * 3
 
 
 def test_a_locked_row_is_not_changed(connections):
