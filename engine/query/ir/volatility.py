@@ -117,7 +117,7 @@ def volatile_functions(value: Any) -> frozenset[str]:
         item.name
         for item in walk(value)
         if isinstance(item, Call) and item.name not in ("random", "gen_random_uuid")
-        if item.volatility == "volatile" or (item.routine is None and _is_of_program(item))
+        if item.volatility == "volatile" or item.template.startswith("own_")
     )
 
 

@@ -76,7 +76,7 @@ def test_repeated_statements(run, sql, executor):
 
 @pytest.mark.parametrize("autocommit", [False, True])
 @pytest.mark.parametrize("condition", ["price IN ({}, 9)", "price = {}", "price BETWEEN {0} AND {0}"])
-def test_a_change_leaves_the_loop_only_if_it_finds_many_rows(run, monkeypatch, autocommit, condition):
+def test_a_change_that_may_find_many_rows_leaves_the_loop(run, monkeypatch, autocommit, condition):
     run("CREATE INDEX ON t (price)")
     run("INSERT INTO t (id, price) SELECT i, least(i, 2) FROM generate_series(1, 200) i")
     run("COMMIT")
@@ -85,9 +85,9 @@ def test_a_change_leaves_the_loop_only_if_it_finds_many_rows(run, monkeypatch, a
     run(few)
     run("COMMIT")
     monkeypatch.setattr(run.executor, "offload", offload := Mock(wraps=run.executor.offload))
-    assert (run(few), run.rows, offload.call_count) == ("loop", [(1,)], 0)
+    assert (run(few), run.rows, offload.call_count) == ("pool", [(1,)], 1)
     run(many)
-    assert (len(run.rows), offload.call_count) == (199, 1)
+    assert (len(run.rows), offload.call_count) == (199, 2)
 
 
 def test_a_change_that_is_cancelled_on_its_way_to_the_pool_keeps_no_locks(run, monkeypatch):
