@@ -86,7 +86,6 @@ class LockRequest:
         notify: receives the outcome of a request that had to wait.
     """
 
-    blocker: Owner | None = None
     overtakes = is_overdue = False
     reserved: Collection[Hashable] = ()
     rest: Sequence["LockRequest"] = ()
@@ -114,6 +113,7 @@ class LockRequest:
         self.waits = waits
         self.for_session = for_session
         self.lease_s = lease_s
+        self.blocker: Owner | None = None
 
     def conflicts(self, mode: int, keys: set[Hashable]) -> bool:
         """Whether another owner's lock in the same space excludes this request."""
@@ -170,14 +170,14 @@ class LockTable:
 
         `notify_later` must follow WAITING.
         """
-        for done, request in enumerate(requests, 1):
+        for request in requests:
             self.guard(request)
             if self._waiting or request.space in self._held:
                 self._waiting.pop(request.owner, None)  # `_go_on` runs while the previous request is being granted.
                 request.blocker = self._blocker(request)
             if request.blocker is None:
                 self.grant(request)
-            elif (outcome := self._enqueue(request, requests[done:])) != GRANTED:
+            elif (outcome := self._enqueue(request, requests[requests.index(request) + 1 :])) != GRANTED:
                 return outcome
         return GRANTED
 
@@ -241,8 +241,11 @@ class LockTable:
         self._owned.setdefault(owner, {})[space, hold] = None  # first, so that `release` cleans up after an interrupt
         if request.lease_s:
             self._leases[space, hold] = self.now + request.lease_s
-        empty = OverlappingKeys(space[2]) if space[0] == EXCLUSION else set()
-        self._held.setdefault(space, {}).setdefault(hold, empty).update(request.keys)
+        holds = self._held.setdefault(space, {})
+        if holds and hold in holds:
+            holds[hold].update(request.keys)
+        else:
+            holds[hold] = OverlappingKeys(space[2], request.keys) if space[0] == EXCLUSION else request.keys.copy()
 
     def unlock(self, request: LockRequest) -> None:
         """Release the keys of a request, and withdraw the owner's waiting request."""

@@ -52,6 +52,8 @@ class StatementLocks(LockOwner):
         failed_run: the `run` whose queued lock has last caused an error.
     """
 
+    __slots__ = ("_queue", "queued_by")
+
     def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
         super().__init__(manager, engine, running)
         self.repeated: PlannedStatement | None = None

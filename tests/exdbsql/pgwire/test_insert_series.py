@@ -161,6 +161,7 @@ def test_an_ended_wait_fails_its_own_run(cluster, holder, client, setting, error
         eventually(lambda: is_blocked(cluster))
         client.session.cancel()
     assert client.ask() == ["C"] * 4 + [error]
+    eventually(lambda: not is_blocked(cluster), "the leader learns that the wait has ended")
     holder.execute("SELECT FROM parent FOR UPDATE")
     assert client.ask(query("ROLLBACK TO s; SELECT count(*) FROM child; COMMIT")) == ["C", "T", "D:0", "C", "C"]
 
