@@ -260,6 +260,8 @@ class _ChangeCompiler:
         if has_triggers or (self.statement.is_observed and event != "INSERT"):
             row = "None, None, row" if event == "INSERT" else f"key, old, {_new(event)}"
             lines = [f"row = statement.before_row({self.triggers[event]}, {self.store}, {row})"]
+            if has_triggers and is_volatile(as_tuple(self.change)):  # A trigger may have left locks in the queue.
+                lines += ["if txn.takes_locks:", "    txn.locker.before_volatile()"]
             lines += ["if row is None:", "    continue"]
         if event == "DELETE" or self.change.row.is_view:
             return lines
