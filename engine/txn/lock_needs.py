@@ -22,6 +22,7 @@ from exdbsql.engine.txn.row_locker import Need, Space
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import is_enforced
 from exdbsql.schema.base.lock_modes import EXCLUSION, EXCLUSIVE, KEY_SHARE, PROBE, REPLACED, UPDATED
+from exdbsql.schema.base.preemption import give_way, preempted
 
 RowChange = tuple[Key, Row | None, Row | None]
 """A key with its committed row and its new row."""
@@ -46,7 +47,7 @@ def key_columns(store: TableStore) -> list[int]:
 def row_changes(txn: Transaction, store: TableStore, keys: Iterable[Key]) -> list[RowChange]:
     """The changes of keys that the transaction has written."""
     snapshot, writes = txn.snapshot, txn.by_table[store].writes
-    return [(key, store.get(key, snapshot), writes[key]) for key in keys]
+    return [(key, store.get(key, snapshot), writes[key]) for key in keys if not preempted or give_way()]
 
 
 def _replaced_keys(store: TableStore, changes: list[RowChange]) -> list[Key]:
@@ -55,6 +56,7 @@ def _replaced_keys(store: TableStore, changes: list[RowChange]) -> list[Key]:
     return [
         key
         for key, old, row in changes
+        if not preempted or give_way()
         if old is not None and (row is None or any(old[at] is not row[at] and old[at] != row[at] for at in columns))
     ]
 

@@ -160,7 +160,7 @@ class Cancellation:
     def wait(self, poll: Callable[..., T], *arguments: Any) -> T:
         """Call a function that waits and calls `check`. The memory that other fibers take meanwhile is not charged."""
         with blocking():
-            return self.statement(self.shielded, poll, *arguments)
+            return self.statement(lambda: self.shielded(poll, *arguments))
 
     def check(self) -> None:
         """Raise OperationalError if the statement is cancelled or has timed out, or the session has ended."""

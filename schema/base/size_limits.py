@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 
 MAX_VALUE_BYTES: Final = 2**30 - 1
@@ -66,7 +66,9 @@ def checked_join(separator: str, parts: Iterable[str]) -> str:
     taken = []
     gap = byte_length(separator)
     size = -gap
-    for part in yielding(parts):
+    for part in parts:
+        if preempted:
+            give_way()
         taken.append(part)
         size += gap + (len(part) if part.isascii() else byte_length(part))
         if size > MAX_VALUE_BYTES:

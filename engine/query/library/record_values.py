@@ -7,7 +7,7 @@ from exdbsql.engine.query.library.json_records import json_to_record
 from exdbsql.engine.query.library.json_texts import json_array_elements, raw_members
 from exdbsql.engine.query.library.jsonb_reading import jsonb_array_elements, jsonb_to_record
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.record import Record, Shape
@@ -83,4 +83,4 @@ def populate_recordset(shape: Shape, base: Record | None, document: Jsonb | str 
     if document is None:
         return []
     objects = jsonb_array_elements(document) if isinstance(document, Jsonb) else json_array_elements(document)
-    return [(populate_record(shape, base, one),) for (one,) in yielding(objects)]
+    return [(populate_record(shape, base, one),) for (one,) in objects if not preempted or give_way()]

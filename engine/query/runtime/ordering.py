@@ -11,7 +11,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Sequence
 from decimal import InvalidOperation
 from functools import partial
-from itertools import islice
+from itertools import chain, islice, pairwise
 from math import isnan, isqrt
 from operator import is_, itemgetter
 from types import FunctionType
@@ -82,6 +82,9 @@ def sorted_in_runs(items: Collection[Any], key: Callable[[Any], Any] | None = No
     if reverse:
         rows.reverse()
     runs = [sorted(rows[at : at + size], key=key) for at in range(0, len(rows), size) if give_way()]
+    for ordered in (runs, runs[::-1]):  # input in either order needs no merge
+        if all(read(low[-1]) < read(high[0]) for low, high in pairwise(ordered)):
+            return list(chain.from_iterable(ordered))[:: -1 if reverse else 1]
     samples = sorted(read(row) for run in runs for row in run[:: max(1, size // len(runs))])
     starts = [0] * len(runs)
     out: list[Any] = []

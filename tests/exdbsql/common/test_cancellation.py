@@ -110,8 +110,9 @@ def test_yielding_keeps_the_items_and_does_not_read_ahead(count):
 
 
 @pytest.mark.parametrize("reverse", [False, True])
-def test_a_sort_in_runs_is_stable(reverse):
-    values = [Interval(0, number * 37 % 101, 0) for number in range(6000)]
+@pytest.mark.parametrize("days", [lambda n: n * 37 % 101, lambda n: n // 2, lambda n: -(n // 2), lambda n: -(n // 7)])
+def test_a_sort_in_runs_is_stable(reverse, days):
+    values = [Interval(0, days(number), 0) for number in range(6000)]
     assert list(map(id, sorted_in_runs(values, reverse=reverse))) == list(map(id, sorted(values, reverse=reverse)))
 
 
