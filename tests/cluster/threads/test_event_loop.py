@@ -14,6 +14,7 @@ from unittest.mock import Mock
 
 import msgpack
 import pytest
+from greenlet import greenlet
 
 from exdbsql.cluster.threads import event_loop, fibers
 from exdbsql.cluster.threads.event_loop import EventLoop
@@ -277,7 +278,7 @@ def test_a_client_waits_for_the_node_without_blocking_its_loop(tmp_path):
 def test_a_wait_that_would_block_the_loop_is_an_error(tmp_path):
     with host_clusters.cluster(tmp_path, ranks=(1,), shared=True) as made:
         hosted = made.nodes[0]
-        call = _as_client(hosted, partial(fibers.within_statement, Call().wait))
+        call = _as_client(hosted, lambda: greenlet(Call().wait).switch())
         assert call.wait(DEADLINE_S) and isinstance(call.result, InternalError)
         assert hosted.put("a", 1)
 

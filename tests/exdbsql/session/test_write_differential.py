@@ -118,7 +118,7 @@ def history(seed, steps):
 @pytest.mark.slow
 def test_two_sessions(seed, steps, monkeypatch):
     fast = list(history(seed, steps))
-    monkeypatch.setattr(change_steps, "has_final_steps", lambda *_: True)
+    monkeypatch.setattr(change_steps, "queues_events", lambda *_: True)
     monkeypatch.setattr(change_steps, "reads_after_writes", lambda _: True)
     monkeypatch.setattr(change_steps, "has_one_row", lambda _: False)
     monkeypatch.setattr(Batch, "equals_separate_runs", lambda *_: False)
