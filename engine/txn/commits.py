@@ -121,7 +121,7 @@ def check_commit(
     """Validate a transaction against the newest rows, which have `version`.
 
     Under READ COMMITTED, the snapshot belongs to the last statement. Earlier writes were checked against earlier
-    snapshots.
+    snapshots. A plan from before concurrent DDL has not checked the new constraints.
 
     Raises:
         ConflictError: a key was changed since, is reserved by another holder, or its table is gone.
@@ -134,7 +134,7 @@ def check_commit(
         refuse_distributed_orphans(transaction)
     if transaction.emptied:
         check_replaced_tables(transaction)
-    snapshot, has_one_snapshot = transaction.snapshot, transaction.has_one_snapshot
+    snapshot, has_one_snapshot = transaction.snapshot, transaction.has_one_snapshot and not transaction.began_during_ddl
     is_proven = (snapshot == version and has_one_snapshot and not code.has_deferrable) or code.proves(changes)
     has_node_local_rows = False
     for store, writes in changes:

@@ -14,6 +14,7 @@ first, and one of these holds:
 A replayed statement fails as it would have after waiting. For example, a concurrently inserted unique value raises
 IntegrityError. An autocommit statement has returned no result yet, so it can always be retried. Reads before the first
 write and reads of other tables are not replayed, because this level does not promise repeatable reads.
+An UPDATE or DELETE that finds no row counts as a read.
 
 A transaction with waiting locks is never replayed. Its application may have acted on any read that a lock guarded.
 
@@ -109,7 +110,8 @@ def _attempt(block: TransactionBlock, planned: PlannedStatement, call: Call, val
             transaction.refresh()
     finally:
         session.statement = None
-    if planned.writes or any(store.name in planned.tables for store in transaction.by_table):
+    only_reads = not outcome and planned.shape.kind in ("UPDATE", "DELETE") and not planned.statement.calls_routines
+    if (planned.writes and not only_reads) or any(store.name in planned.tables for store in transaction.by_table):
         _note(transaction, _Entry(planned, call, values, outcome, transaction.deferral, before, given))
     return outcome
 

@@ -312,3 +312,14 @@ def test_an_assigned_float_ignores_the_decimal_context_of_the_program(con):
         found = [str(con.execute(sql, (value,)).fetchone()[0]) for value in (1.0, 1234.5, 1234.565, -0.005, -1e-300)]
         assert state_of(con, sql, (1e9,)) == "22003"
     assert found == ["1.00", "1234.50", "1234.57", "-0.01", "0.00"]
+
+
+def test_a_change_that_found_no_row_does_not_prevent_a_replay(database, con):
+    con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    assert con.execute("DELETE FROM plain WHERE id = 1").rowcount == 0
+    con.execute("UPDATE t SET price = price + 1 WHERE id = 1")
+    with connect(database) as other:
+        other.execute("INSERT INTO plain VALUES (1)")
+        other.execute("UPDATE t SET price = 10")
+    con.execute("COMMIT")
+    assert con.execute("SELECT price FROM t JOIN plain USING (id)").fetchall() == [(11,)]
