@@ -70,7 +70,7 @@ class ExchangeMachine(EngineMachine):
             for store, key in waiting:
                 there = self.engine.tables_by_id[store.definition.id]
                 given_up = there.distributed is not store.distributed
-                assert given_up or key in there.rows, f"{key} was committed, and is not there"
+                assert given_up or there.newest(key) is not None, f"{key} was committed, and is not there"
         return result
 
     def _look(self) -> None:
