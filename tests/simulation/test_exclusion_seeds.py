@@ -9,6 +9,7 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.lock_world import KEYS, SESSIONS, LockWorld, Session, SimulatedHost
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.cluster.locks.overlap import OverlappingKeys
+from exdbsql.engine.txn.writes.references import set_constraints
 from exdbsql.schema.base.lock_modes import EXCLUSION, EXCLUSIVE
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.types.type_names import parse_type
@@ -34,7 +35,7 @@ class Bookings(EngineMachine):
 
     def _book(self, transaction, rng):
         if self._is_constrained(transaction.dictionary) and rng.random() < 0.5:
-            transaction.set_constraints(None, deferred=True)
+            set_constraints(transaction, None, deferred=True)
         for _ in range(rng.randrange(1, 3)):
             number, start = rng.getrandbits(20), rng.randrange(16)
             during = f"int4range({start}, {start + rng.randrange(1, 5)})"

@@ -5,6 +5,7 @@ import pytest
 from exdbsim.engine_machine import EngineMachine
 from exdbsim.migration_machine import CheckMachine, MigrationMachine, ReferenceMachine
 from exdbsim.runs import first_failure, run_seed
+from exdbsql.engine.ddl.resolution import _catch_up
 from exdbsql.engine.txn import certification
 from exdbsql.schema.model.delta import apply_delta
 
@@ -46,6 +47,10 @@ def test_forgetting_the_keys_of_other_tables_is_found(monkeypatch):
     assert first_failure(range(30), lambda replica: None, DroppingMachine) is not None
 
 
+def _without_changed_rows(altered, version, written):
+    return _catch_up(altered, version, {*written, *altered.origin.changed_keys(0)})
+
+
 def _without_ids(dictionary, delta):
     return apply_delta(dictionary, delta)._replace(ids={})
 
@@ -54,7 +59,7 @@ def _without_ids(dictionary, delta):
     ("rule", "broken", "machine", "says"),
     [
         ("ddl_commits._check_validated_tables", lambda *arguments: None, CheckMachine, "a CHECK is violated"),
-        ("resolution.copy_of", lambda chains: {}, CheckMachine, "a CHECK is violated"),
+        ("resolution._catch_up", _without_changed_rows, CheckMachine, "a CHECK is violated"),
         ("ddl_commits.check_references", lambda *arguments: None, ReferenceMachine, "a foreign key is violated"),
         ("schema_change.apply_delta", _without_ids, MigrationMachine, "a new table conflicted"),
     ],
