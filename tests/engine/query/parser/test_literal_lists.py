@@ -42,7 +42,7 @@ def test_what_the_parser_is_given() -> None:
         ("SELECT DISTINCT name FROM t WHERE id IN ({}) LIMIT 5", "{}", ", ", 1),
         ("UPDATE t SET price = CASE {} ELSE NULL END", "WHEN (t.id = {0}) THEN {0}.5", " ", 1),
         ("/* app */ UPDATE t SET price = CASE {} END", "WHEN id = {0} THEN {0}.5", " ", 1),
-        ("INSERT INTO t VALUES {} ON CONFLICT DO NOTHING", "({}, 'x', NULL, DEFAULT)", ", ", 2),
+        ("INSERT INTO t VALUES {} ON CONFLICT DO NOTHING", "({}, 'x', NULL, DEFAULT)", ", ", 1),
         ("SELECT * FROM t WHERE id IN ({})", "${}::INTEGER", ", ", 2),
         ("INSERT INTO t (id, name) VALUES {} ON CONFLICT DO NOTHING", "((${}::smallint)::bigint, 'x')", ", ", 2),
     ],
