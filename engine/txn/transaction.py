@@ -89,6 +89,7 @@ class Transaction(Reads):
         start_times: those of the session, if there is one.
         is_plain: whether it has no DDL, no temporary tables and no read set.
         takes_locks: whether its session uses waiting locks.
+        locker: the locks of its session. A transaction without a session lacks the attribute.
         journal: undoes its changes. It is None until a savepoint or a statement needs a position in it.
         newer_rows: the versions of locked rows that it has read although they are newer than the snapshot, or None.
         log: under optimistic READ COMMITTED, the statements that a conflict would run again.
@@ -108,6 +109,8 @@ class Transaction(Reads):
         trigger_depth: the number of triggers that are running.
         changing: the tables whose triggers are firing.
     """
+
+    locker: "RowLocker"
 
     # Most transactions never change these attributes, so creating one does not assign them.
     began_at: datetime | None = None
@@ -188,13 +191,6 @@ class Transaction(Reads):
             raise OperationalError(
                 f"cannot change table {store.name} in a read-only transaction", sqlstate=READ_ONLY_SQL_TRANSACTION
             )
-
-    @property
-    def locker(self) -> "RowLocker":
-        """The locks of its session, which exists if it `takes_locks`."""
-        locker = self.given_values.locker
-        assert locker is not None
-        return locker
 
     def note_newer(self, store: TableStore, key: Key, row: Row | None) -> None:
         """Record that the statement goes on with the newest version of a locked row."""

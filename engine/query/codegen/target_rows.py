@@ -71,11 +71,12 @@ class TargetRows:
         if isinstance(change, Merge):
             key = f"None if {self._streams.expressions(self._frame).value(change.key[0])} is None else {key}"
         is_by_key = isinstance(scan.access, PointAccess)
+        keys = f"found and [{key}]" if has_one_row(change.source) else f"[{key} for {self._item} in found]"
         call = (
-            f"lock_found(txn, {module.store(scan.table)}, found, [{key} for {self._item} in found], "
+            f"lock_found(txn, {module.store(scan.table)}, found, {keys}, "
             f"{self._mode(scan)}, {module.reader}.snapshot, recheck, {not is_by_key})"
         )
-        if self._on_demand or calls_volatile(as_tuple(change)):
+        if not has_one_row(change.source) and (self._on_demand or calls_volatile(as_tuple(change))):
             call = f"in_batches(lambda found: {call}, found, {not self._on_demand})"
         return [*self._rechecking(scan), f"found = {call}"]
 

@@ -9,8 +9,10 @@ In a cluster, a transaction with waiting locks notes the node's lock epoch befor
 SHARE. It can commit only while that epoch lasts (:mod:`exdbsql.cluster.replica.lock_epochs`).
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from math import inf
 from time import monotonic, time
 from typing import Any, Final
@@ -99,7 +101,7 @@ class LockOwner:
         self._engine, self._running = engine, running
         self.in_routine = False
         self._journal: list[tuple[Locks, LockRequest]] = []
-        self._held: dict[Space, dict[int, set[Hashable]]] = {}
+        self._held: dict[Space, dict[int, set[Hashable]]] = defaultdict(partial(defaultdict, set))
         self._used: set[Locks] = set()
         self._used_for_session: set[Locks] = set()
         self._local = manager.local
@@ -228,7 +230,7 @@ class LockOwner:
         for request in requests:
             if request.mode != PROBE:
                 self._journal.append((locks, request))
-                self._held.setdefault(request.space, {}).setdefault(request.mode, set()).update(request.keys)
+                self._held[request.space][request.mode].update(request.keys)
 
     def call_sequence_server(self, cluster: LockCalls, wanted: SequenceCall) -> Any:
         """Return the leader's answer, and keep the locks that come with it. Errors are those of `acquire`."""

@@ -11,6 +11,7 @@ In a cluster, the locks of new keys and referenced rows are queued, so that they
 
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
+from itertools import filterfalse
 from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.locks.table import LockRequest
@@ -26,7 +27,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.base.lock_modes import CLAIM, KEY_SHARE, SHARED
 from exdbsql.schema.model.table import REPLICATED
-from exdbsql.session.locking.lock_manager import LockManager, Locks
+from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.locking.lock_owner import LockOwner
 
 _COVERING: Final = {
@@ -67,28 +68,31 @@ class StatementLocks(LockOwner):
         """Take locks with one call of each lock table. Without `waits`, return False if one is busy; others may stay."""
         if self._queue:
             self.settle()
-        held = self._held
-        calls: dict[Locks, list[LockRequest]] = {}
+        local: list[LockRequest] = []
+        remote: list[LockRequest] = []
+        cluster = self.manager.cluster
         for space, keys, mode in needs:
-            if keys and (store := self._engine.tables_by_id.get(space[1])) is not None:
-                keys = self._missing(store, space, keys, mode) if space in held or modes.RELATIONS in held else [*keys]
-                if keys:
-                    locks: Locks = (store.kind is REPLICATED and self.manager.cluster) or self._local
-                    calls.setdefault(locks, []).append(LockRequest(self.owner, space, keys, mode, waits))
-        is_granted = True
-        for locks, requests in calls.items():
-            is_granted = is_granted and self._acquire(locks, requests)
-        return is_granted
+            store = self._engine.tables_by_id.get(space[1])
+            if store is not None and (missing := self._missing(store, space, keys, mode)):
+                requests = local if cluster is None or store.kind is not REPLICATED else remote
+                requests.append(LockRequest(self.owner, space, missing, mode, waits))
+        if local and not self._acquire(self._local, local):
+            return False
+        return cluster is None or not remote or self._acquire(cluster, remote)
 
     def _missing(self, store: TableStore, space: Space, keys: Collection[Any], mode: int) -> list[Any]:
         """The keys that no lock of the transaction covers."""
-        if space[1] in self._held_keys(modes.RELATIONS, modes.ACCESS_EXCLUSIVE_LOCK):
+        held, missing = self._held, [*keys]
+        if modes.RELATIONS in held and space[1] in self._held_keys(modes.RELATIONS, modes.ACCESS_EXCLUSIVE_LOCK):
             return []
-        missing, covering = [*keys], () if self.manager.is_standalone else _COVERING.get(mode, ())
-        for other, held in self._held.get(space, {}).items():
-            if other == mode or (other in covering and (mode == KEY_SHARE or not _may_free_values(store))):
-                missing = [key for key in missing if key not in held]
+        for other, locked in held[space].items() if space in held else ():
+            if not locked.isdisjoint(missing) and (other == mode or self._covers(store, other, mode)):
+                missing = [*filterfalse(locked.__contains__, missing)]
         return missing
+
+    def _covers(self, store: TableStore, held: int, wanted: int) -> bool:
+        is_stronger = not self.manager.is_standalone and held in _COVERING.get(wanted, ())
+        return is_stronger and (wanted == KEY_SHARE or not _may_free_values(store))
 
     def lock_soon(self, needs: Sequence[Need], verify: Callable[[], None]) -> None:
         """Take locks and then call `verify`, at the latest in `settle`."""

@@ -163,6 +163,7 @@ class Committer:
     def _in_place_of(self, former: Transaction) -> Transaction:
         transaction = Transaction(self._engine, False, REPEATABLE_READ, former.given_values)
         transaction.takes_locks, transaction.has_unlisted_reads = former.takes_locks, False
+        transaction.locker = former.locker
         transaction.use_temporary(former.temporary)
         return transaction
 

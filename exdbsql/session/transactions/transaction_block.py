@@ -169,7 +169,7 @@ class TransactionBlock:
         transaction.start_times = self.start_times
         if not (self.autocommitting or self.is_explicit) and self.transaction is None:
             self.started = perf_counter()
-        transaction.takes_locks = modes.waits
+        transaction.locker, transaction.takes_locks = self.locks, modes.waits
         if modes.replays and not self.autocommitting:
             transaction.log = []
         if self._savepoints:
