@@ -4,11 +4,14 @@ The statement's own scans and its STABLE and IMMUTABLE routines read this view. 
 transaction instead, and clears `txn.statement_start` while it runs.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.detached_reads import reader_of
+from exdbsql.engine.txn.journal import Rows
 from exdbsql.engine.txn.transaction import Transaction
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
@@ -42,6 +45,10 @@ class StatementStart:
             self._written |= {overlay.store.name for overlay, _, _ in self._journal.writes_since(self._examined)}
             self._examined, self._last_examined = len(self._journal), self._journal[-1]
         return not self._written.isdisjoint(tables)
+
+    def few_writes(self) -> Iterable[tuple[Overlay, Rows, Rows]] | None:
+        """`Journal.writes_since` the start, or None if a search of them would be slow."""
+        return self._journal.writes_since(self._start) if len(self._journal) - self._start <= _FEW_WRITES else None
 
     def reader(self, txn: Transaction, tables: Collection[str]) -> Any:
         """An object with the read methods of a transaction (`Reads`), for the named tables."""
@@ -81,12 +88,24 @@ class _SharingReader:
         self._shared = start.view(txn)
         self._shared.by_table = txn.by_table
 
+    def get(self, store: TableStore, key: Key) -> Row | None:
+        """As `Reads.get`. The journal has the earlier row, so a small statement need not copy a large buffer."""
+        if not self._start.has_written(self._tables):
+            return self._shared.get(store, key)
+        if (writes := self._start.few_writes()) is None:
+            return self._start.copy(self._txn, self._tables).get(store, key)
+        row = self._shared.get(store, key)
+        for overlay, keys, previous in writes:
+            if overlay.store is store and key in keys:
+                row = previous[key] if key in previous else store.get(key, self.snapshot)
+        return row
+
     def __getattr__(self, name: str) -> Callable[..., Any]:
         def read(*arguments: Any, **options: Any) -> Any:
             start, tables = self._start, self._tables
             source = start.copy(self._txn, tables) if start.has_written(tables) else self._shared
             found = getattr(source, name)(*arguments, **options)
-            return found if found is None or name in ("get", "count") else list(found)
+            return found if found is None or name == "count" else list(found)
 
         return read
 
