@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions
-from exdbsql.schema.model.access import VIEW_OPTIONS, ObjectKey
+from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import ALL_NAMES, Names
 from exdbsql.schema.model.table import ReferentialAction
@@ -130,5 +130,10 @@ def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
         options = [(name, option) in access.view_options for option in VIEW_OPTIONS]
         return view, access.acl(ObjectKey("view", name)).owner, options, dictionary.triggers.get(name)
     if (sequence := dictionary.sequences.get(name)) is not None:
-        return sequence, id(sequence)
+        user = names.path.user  # The binder checks USAGE on the schema when it resolves the name.
+        may_draw = user == SUPERUSER or (
+            access.allows(user, schema_key(name), "USAGE")
+            and access.allows(user, ObjectKey("sequence", name), "USAGE", "UPDATE")
+        )
+        return sequence, id(sequence), may_draw
     return dictionary.types.get(name), name in dictionary.relation_names()
