@@ -238,14 +238,14 @@ class LockTable:
         if request.mode & (PROBE | AWAIT_WRITERS):
             return
         hold = (owner, request.mode, request.for_session)
-        self._owned.setdefault(owner, {})[space, hold] = None  # first, so that `release` cleans up after an interrupt
+        if space in self._held and (keys := self._held[space].get(hold)) is not None:
+            keys.update(request.keys)
+        else:
+            self._owned.setdefault(owner, {})[space, hold] = None  # First, so that `release` cleans up after Ctrl-C.
+            keys = OverlappingKeys(space[2], request.keys) if space[0] == EXCLUSION else request.keys.copy()
+            self._held.setdefault(space, {})[hold] = keys
         if request.lease_s:
             self._leases[space, hold] = self.now + request.lease_s
-        holds = self._held.setdefault(space, {})
-        if holds and hold in holds:
-            holds[hold].update(request.keys)
-        else:
-            holds[hold] = OverlappingKeys(space[2], request.keys) if space[0] == EXCLUSION else request.keys.copy()
 
     def unlock(self, request: LockRequest) -> None:
         """Release the keys of a request, and withdraw the owner's waiting request."""
@@ -365,8 +365,8 @@ class LockTable:
     def _holders(self, request: LockRequest) -> list[Hold]:
         found, wanted = [], request.keys
         for hold, keys in self._held.get(request.space, {}).items():
-            may_conflict = not keys.isdisjoint(wanted) or ALL in keys or ALL in wanted  # saves the call
-            if may_conflict and hold[0] != request.owner and request.conflicts(hold[1], keys):
+            may_conflict = hold[0] != request.owner and (not keys.isdisjoint(wanted) or ALL in keys or ALL in wanted)
+            if may_conflict and request.conflicts(hold[1], keys):
                 found.append(hold)
         return found if request.writers is None else [hold for hold in found if hold[0] in request.writers]
 

@@ -325,7 +325,11 @@ class SessionCoordination(SessionLocks):
         if not self.verifies:
             return
         cluster = self.manager.cluster
-        held = [request for locks, request in self._journal if locks is cluster and request.mode & modes.OBJECT_LOCKS]
+        held = [
+            LockRequest(self.owner, space, keys, mode)
+            for is_remote, space, mode, keys in self._granted
+            if is_remote and cluster is not None and mode & modes.OBJECT_LOCKS
+        ]
         held += [self._session_request(key, mode) for key, mode in self.advisory]
         self.verifies = bool(held)
         if held:

@@ -43,6 +43,9 @@ _FENCED: Final = EXPLICIT & ~ACCESS_SHARE_LOCK
 _NO_LOCK: Final = ("none",)
 """The space of a request that stands for another wait for the leader."""
 
+Grant = tuple[bool, Space, int, tuple[Hashable, ...]]
+"""Whether a granted lock is the leader's, and its space, mode and keys. The garbage collector ignores such tuples."""
+
 
 class LockOwner:
     """The locks of one session.
@@ -68,9 +71,9 @@ class LockOwner:
     __slots__ = (
         "__dict__",
         "_engine",
+        "_granted",
         "_held",
         "_holder",
-        "_journal",
         "_local",
         "_running",
         "_used",
@@ -100,7 +103,7 @@ class LockOwner:
         self.lock_timeout_s = inf
         self._engine, self._running = engine, running
         self.in_routine = False
-        self._journal: list[tuple[Locks, LockRequest]] = []
+        self._granted: list[Grant] = []
         self._held: dict[Space, dict[int, set[Hashable]]] = defaultdict(partial(defaultdict, set))
         self._used: set[Locks] = set()
         self._used_for_session: set[Locks] = set()
@@ -137,7 +140,7 @@ class LockOwner:
     @property
     def has_leader_locks(self) -> bool:
         """Whether the leader has granted the transaction a lock other than a weak one."""
-        return any(locks is not self._local and request.mode & _FENCED for locks, request in self._journal)
+        return any(is_remote and mode & _FENCED for is_remote, _, mode, _ in self._granted)
 
     def _reach_leader(self) -> None:
         """Make a round trip. Messages keep their order, so both sides have then handled all earlier ones."""
@@ -187,7 +190,7 @@ class LockOwner:
     @property
     def position(self) -> int:
         """The number of granted requests."""
-        return len(self._journal)
+        return len(self._granted)
 
     def acquire(
         self,
@@ -229,7 +232,7 @@ class LockOwner:
     def _record(self, locks: Locks, requests: Iterable[LockRequest]) -> None:
         for request in requests:
             if request.mode != PROBE:
-                self._journal.append((locks, request))
+                self._granted.append((locks is not self._local, request.space, request.mode, (*request.keys,)))
                 self._held[request.space][request.mode].update(request.keys)
 
     def call_sequence_server(self, cluster: LockCalls, wanted: SequenceCall) -> Any:
@@ -330,18 +333,21 @@ class LockOwner:
 
     def unlock_from(self, position: int) -> None:
         """Release the locks that were taken since a position."""
-        while len(self._journal) > position:
-            locks, request = self._journal.pop()
-            self._held_keys(request.space, request.mode).difference_update(request.keys)
-            locks.unlock(request)
+        while len(self._granted) > position:
+            self._unlock(*self._granted.pop())
 
-    def _unlock_some(self, position: int, choose: Callable[[LockRequest], set[Hashable]]) -> None:
-        """Release the chosen keys of the requests from a position on."""
-        for locks, request in self._journal[position:]:
-            if keys := choose(request):
-                self._held_keys(request.space, request.mode).difference_update(keys)
-                request.keys = request.keys - keys
-                locks.unlock(LockRequest(self.owner, request.space, keys, request.mode))
+    def _unlock_some(self, position: int, is_chosen: Callable[[Space, int, Hashable], object]) -> None:
+        """Release some of the locks from a position on. `is_chosen` gets a space, a mode and a key."""
+        for at, (is_remote, space, mode, keys) in enumerate(self._granted[position:], position):
+            if chosen := {key for key in keys if is_chosen(space, mode, key)}:
+                self._granted[at] = is_remote, space, mode, tuple(key for key in keys if key not in chosen)
+                self._unlock(is_remote, space, mode, chosen)
+
+    def _unlock(self, is_remote: bool, space: Space, mode: int, keys: Collection[Hashable]) -> None:
+        self._held_keys(space, mode).difference_update(keys)
+        for locks in self._used:
+            if (locks is not self._local) == is_remote:
+                locks.unlock(LockRequest(self.owner, space, keys, mode))
 
     def _unlock_weak_from(self, length: int) -> None:
         while len(self.weak) > length:
@@ -359,7 +365,7 @@ class LockOwner:
             for _, cluster_wide in self.manager.weak.to_release(self._holder):
                 self._used.add((cluster_wide and self.manager.cluster) or self._local)
         if self._used:
-            self._journal.clear()
+            self._granted.clear()
             self._held.clear()
             for locks in tuple(self._used):
                 locks.release(self.owner)

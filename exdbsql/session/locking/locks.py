@@ -208,7 +208,7 @@ class SessionLocks(StatementLocks):
         """
         self.count_conflict(conflict)
         if self.position:
-            self._unlock_some(0, lambda request: request.keys if request.mode & IMPLICIT else set())
+            self._unlock_some(0, lambda space, mode, key: mode & IMPLICIT)
         store = self._engine.tables.get(conflict.table or "")
         if store is not None and conflict is not self._refusal and not (self.waits and self.in_routine):
             self.losses = self.losses or Losses()

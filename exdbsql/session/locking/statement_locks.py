@@ -163,7 +163,7 @@ class StatementLocks(LockOwner):
     def unlock(self, needs: Sequence[Need]) -> None:
         """Release locks of the latest request."""
         keys = {(space, mode): keys for space, keys, mode in needs}
-        self._unlock_some(self.position - 1, lambda one: one.keys.intersection(keys.get((one.space, one.mode), ())))
+        self._unlock_some(self.position - 1, lambda space, mode, key: key in keys.get((space, mode), ()))
 
     def claim(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
         """Lock all the rows without waiting, or return False and lock none. An optimistic session refuses changed rows."""

@@ -153,7 +153,8 @@ class NestedPlan:
             if follows:
                 if self._consistency.catches_up and not (self._only_inserts and locks.waits):
                     self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
-                txn.refresh()
+                if txn.snapshot != self._engine.head[0]:
+                    txn.refresh()
             if planned.dictionary is plans.catalog.dictionary:
                 break
         if txn.catalog is not None:
