@@ -58,8 +58,8 @@ class RowLocker(Protocol):
     def unlock_from(self, position: int) -> None:
         """Release the locks that were taken since a position."""
 
-    def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
-        """Lock all the rows without waiting, or return False and lock none. `skips` means SKIP LOCKED."""
+    def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int) -> bool:
+        """Lock all the rows without waiting, or return False and lock none."""
 
     def for_commit(self, *, has_ddl: bool) -> Any:
         """What a replicated commit asks of the cluster's lock server, or None."""

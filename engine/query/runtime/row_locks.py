@@ -131,7 +131,7 @@ class QueryLocks:
 
     def _claimed(self, rows: list[Row], table: LockedTable, mode: int) -> list[Row]:
         """The rows that can be locked without a wait."""
-        if self._txn.locker.claim(self._txn, table.store, list(map(table.key, rows)), mode, table.clause.skips):
+        if self._txn.locker.claim(self._txn, table.store, list(map(table.key, rows)), mode):
             return rows
         if not table.clause.skips:
             raise OperationalError(

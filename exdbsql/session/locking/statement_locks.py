@@ -165,7 +165,7 @@ class StatementLocks(LockOwner):
         keys = {(space, mode): keys for space, keys, mode in needs}
         self._unlock_some(self.position - 1, lambda space, mode, key: key in keys.get((space, mode), ()))
 
-    def claim(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
+    def claim(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int) -> bool:
         """Lock all the rows without waiting, or return False and lock none. An optimistic session refuses changed rows."""
         if not transaction.is_shared(store):
             return True
