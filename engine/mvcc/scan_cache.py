@@ -92,7 +92,7 @@ def note_change(store: "TableStore", version: int, key: Key, is_new: bool, row: 
         if scans is None or len(kept) >= MOST_CHANGES:
             forget(store, version, len(changes))
             return
-        store._changes_from = scans.version  # first this: who reads the shorter list must not take it for the whole
+        store._changes_from = scans.version  # First, so that no reader takes the shorter list for complete.
         store._scan_changes = changes = kept
     changes.append((version, key, is_new, row))
 
@@ -208,7 +208,7 @@ def _keep_keys(store: "TableStore", scans: ScanCache, room: int | None) -> None:
 
 
 def _replayed(store: "TableStore", scans: ScanCache | None, changed_at: int) -> ScanCache | None:
-    changes = list(store._scan_changes)  # before `changes_from`, which says whether they are all
+    changes = list(store._scan_changes)  # Read before `_changes_from`, which tells whether the list is complete.
     if scans is None or scans.keys is None or not store._changes_from <= scans.version <= changed_at:
         return None
     found = replayed(scans.keys, [change for change in changes if scans.version < change[0] <= changed_at])

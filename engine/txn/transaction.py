@@ -249,9 +249,7 @@ class Transaction(Reads):
         self.temporary = mark.temporary
 
     def discard_writes_outside(self, catalog: PrivateCatalog | None) -> None:
-        """Drop what was written to tables that nobody else has ever seen and that are not in `catalog`: their DDL is
-        undone.
-        """
+        """After DDL is undone, drop the writes to uncommitted tables that `catalog` lacks."""
         self.by_table = {
             store: overlay
             for store, overlay in self.by_table.items()
@@ -386,11 +384,11 @@ class Transaction(Reads):
         """Drop all temporary tables."""
         self._database.drop_temporary_in(self)
 
-    # The end, and what it needs
+    # Snapshots, commit and rollback
 
     @property
     def overlays(self) -> list[Overlay]:
-        """The buffers of the tables written to, those without a remaining write left out."""
+        """The write buffers that are not empty."""
         return [overlay for overlay in self.by_table.values() if overlay.writes]
 
     @property
@@ -505,7 +503,7 @@ class Transaction(Reads):
             self.end()
 
     def rollback(self) -> None:
-        """Drop the writes and end; nothing happens where the transaction has ended."""
+        """Drop the writes and end the transaction, unless it has ended."""
         self.end()
         if self.builds is not None:
             self.builds.close()

@@ -76,14 +76,14 @@ class PlannedStatement:
     """A planned statement with the attributes that execution needs.
 
     Attributes:
-        statement: the planner's.
+        statement: the result of the planner.
         dictionary: the dictionary for which it is valid; it is stale once the engine has another.
         run: the compiled statement, called with a transaction and its values.
-        bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
-        read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
+        bind: converts the user's parameters to those values. In a generic plan it may raise NeedsTypedPlan.
+        read: the short form of a query, or None. It takes the user's parameters and a snapshot.
         table_locks: the weak locks that it takes.
         with_floats: by parameter classes, the typed plans for floats that this plan never accepts.
-        literals: what the fast paths want to know of the text.
+        literals: the constants that the planner has extracted from the text.
         usage: its statistics. The texts that differ only in literals pass them on through `shared_usage`.
         shape: kind and columns.
         is_short: whether it surely ends soon and waits for nothing; see :mod:`exdbsql.engine.query.short_statements`.
@@ -210,7 +210,7 @@ class PlannedStatement:
         return True
 
     def _first_read(self, literals: tuple[Any, ...], parameters: Any, snapshot: int, own: Any) -> list[Row] | None:
-        """Stands in the place of the fast path until a text comes again: then it is worth compiling."""
+        """Compile the short form on first use, and run it."""
         self.read = self._lazy_read.get()
         return None if self.read is None else self.read(literals, parameters, snapshot, own)
 

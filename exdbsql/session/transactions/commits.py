@@ -245,7 +245,7 @@ class Committer:
             if temporary.catalog is not before:
                 try:
                     self._block.definitions_changed()
-                except BaseException:  # interrupted: what is planned next must not see what was
+                except BaseException:  # After an interrupt, later plans must still see the new definitions.
                     self._block.definitions_changed()
                     raise
 

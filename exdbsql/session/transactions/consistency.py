@@ -139,10 +139,10 @@ class Consistency:
         return call.result if isinstance(call.result, Error) else None
 
     def after_query(self) -> None:
-        """A statement has changed no rows, under autocommit: what it has taken of sequences is not given again after a crash.
+        """Flush the sequence values of an autocommit query, so that they are not repeated after a crash.
 
         Raises:
-            OperationalError: the disk refuses: :meth:`Storage.settle`.
+            OperationalError: the flush has failed; see :meth:`Storage.settle`.
         """
         if self.sync and self._database.group_commit is not None:
             self._database.group_commit.flush(only_sequences=True)

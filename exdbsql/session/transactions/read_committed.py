@@ -54,7 +54,7 @@ _UNCHANGING: Final = frozenset(
 
 
 def kept_rows(rows: Sequence[Any]) -> Sequence[Any]:
-    """Rows of parameters for a statement that may run again, whatever the program does with its own lists meanwhile."""
+    """Copy rows of parameters for a replay, because the program may change its own lists."""
     if {*map(type, rows)} <= {tuple, list} and {*map(type, chain.from_iterable(rows))} <= _UNCHANGING:
         return [*map(tuple, rows)]
     return [_kept(sendable(row)) for row in rows]

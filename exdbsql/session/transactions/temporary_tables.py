@@ -30,11 +30,11 @@ class TemporaryTables:
         self.catalog: PrivateCatalog | None = None
 
     def changed_by(self, transaction: Transaction) -> bool:
-        """Whether a transaction has made, changed or dropped some."""
+        """Whether a transaction has created, altered or dropped a temporary table."""
         return transaction.temporary is not self.catalog
 
     def commit(self, transaction: Transaction, commit: Callable[[Transaction], None]) -> None:
-        """Commit by calling `commit`, and take over what the transaction leaves of them.
+        """Commit by calling `commit`, and adopt the transaction's temporary tables.
 
         Raises:
             IntegrityError: a deferred foreign key.
@@ -52,7 +52,7 @@ class TemporaryTables:
         self._release(_beside(before, after), copied)
 
     def forget(self) -> None:
-        """Drop them all: the session has ended, or says DISCARD TEMP."""
+        """Drop all temporary tables, at the end of the session or for DISCARD TEMP."""
         catalog, self.catalog = self.catalog, None
         if catalog is not None:
             self._release(list(catalog.tables.values()), 0)
@@ -83,7 +83,7 @@ def _before_commit(transaction: Transaction) -> None:
 
 
 def _beside(some: PrivateCatalog | None, others: PrivateCatalog | None) -> list[TableStore]:
-    """The tables of the one that are not among those of the other."""
+    """The tables of `some` that `others` lacks."""
     there = set() if others is None else set(others.tables.values())
     return [] if some is None else [store for store in some.tables.values() if store not in there]
 

@@ -46,9 +46,9 @@ class TransactionBlock:
 
     Attributes:
         transaction: the engine's, or None where no statement has begun it.
-        autocommitting: each statement is a transaction of its own: autocommit, and no BEGIN. Kept, because every statement asks.
+        autocommitting: whether each statement is a transaction of its own.
         default_autocommit: the value of `autocommitting` outside a block.
-        early: sends rows while the transaction runs, where the node was told to; else None.
+        early: sends rows before the commit, or is None if the node does not.
         failed: a statement failed.
         has_outer_statement: tells whether a statement is waiting for a routine. Its tables must then stay as they are.
         is_replaying: whether READ COMMITTED is running earlier statements again.
@@ -57,7 +57,7 @@ class TransactionBlock:
         modes: isolation level and read-only mode.
         is_explicit: whether BEGIN opened it.
         given_values: what nextval gave in the session.
-        definitions_changed: called when the session may see other definitions: DDL of the transaction was undone, or it is over.
+        definitions_changed: called after the transaction's DDL has been committed or undone.
         dictionary: gives the definitions that the session sees.
         temporary: the session's temporary tables.
         cursors: the open cursors and named portals.
@@ -153,7 +153,7 @@ class TransactionBlock:
                 hint="commit or roll back first",
             )
         self.default_autocommit = value
-        self.take()  # what was set stays, and is not undone with a later transaction; SET TRANSACTION was for the one that has not come
+        self.take()  # It makes earlier settings permanent, and discards a pending SET TRANSACTION.
 
     def start(self) -> Transaction:
         """An engine's transaction with the block's modes."""
@@ -189,7 +189,7 @@ class TransactionBlock:
         return self.transaction
 
     def replace(self, transaction: Transaction, marks: Sequence[Savepoint]) -> None:
-        """Go on with another transaction in which the statements of the log ran again; `marks` lie between them."""
+        """Continue with a replayed transaction. `marks` are the savepoints between its statements."""
         old, self.transaction = self.transaction, transaction
         for savepoint in self._savepoints:
             savepoint.mark = marks[savepoint.statements]._replace(deferral=savepoint.mark.deferral)
@@ -217,7 +217,7 @@ class TransactionBlock:
         return True
 
     def take(self, undo: bool = False) -> Transaction | None:
-        """End the block, and hand its transaction to whoever commits it or rolls it back; `undo`: what it has set, too."""
+        """End the block, and return its transaction for the caller to end. `undo` restores the settings."""
         self.is_explicit = self.failed = False
         self.started = 0.0
         self.autocommitting = self.default_autocommit
@@ -245,7 +245,7 @@ class TransactionBlock:
 
     @property
     def held_cursors(self) -> dict[str, OpenCursor]:
-        """Those of transactions that were committed."""
+        """The cursors WITH HOLD of committed transactions."""
         return {name: cursor for name, cursor in self.cursors.items() if cursor.held} if self.cursors else self.cursors
 
     def cursors_to_complete(self) -> list[OpenCursor]:
@@ -254,7 +254,7 @@ class TransactionBlock:
         return pending if pending and (self.has_writes or any(one.rows.query for one in pending)) else []
 
     def _close_cursors(self) -> None:
-        """Those WITH HOLD stay."""
+        """Close all cursors except those WITH HOLD."""
         self.cursors = {name: cursor for name, cursor in self.cursors.items() if cursor.hold}
         for cursor in self.cursors.values():
             cursor.held = True
@@ -267,7 +267,7 @@ class TransactionBlock:
         self.finish(undo=True, keeps_locks=keeps_locks)
 
     def renew(self) -> None:
-        """Let go of the snapshot of a transaction that has no changes and savepoints; its next statement takes another one."""
+        """Release the snapshot of a transaction without changes or savepoints. The next statement takes a new one."""
         transaction, self.transaction = self.transaction, None
         self.failed = self.failed and self.is_open
         if transaction is not None:
@@ -276,7 +276,7 @@ class TransactionBlock:
             self.locks.end()
 
     def finish(self, *, undo: bool = False, keeps_locks: bool = False) -> None:
-        """End the block; its transaction is rolled back unless it was committed, and `undo` what it has set."""
+        """End the block, and roll back its transaction unless it has committed. `undo` restores the settings."""
         transaction = self.take(undo)
         if transaction is not None and (transaction.is_open or not transaction.is_plain or self.early is not None):
             self._undo(transaction)
@@ -284,7 +284,7 @@ class TransactionBlock:
             self.locks.end()
 
     def _undo(self, transaction: Transaction) -> None:
-        """Roll it back, unless it was committed; and nobody keeps what has gone ahead of it."""
+        """Roll back a transaction unless it has committed, and discard the rows that it has sent early."""
         transaction.rollback()
         if self.early is not None:
             self.early.drop(self.early.take(transaction))
@@ -292,7 +292,7 @@ class TransactionBlock:
             report_discarded(self._engine, (transaction.catalog, transaction.temporary), (self.temporary.catalog,))
 
     def fail(self) -> None:
-        """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
+        """After an error, mark an open block as failed, or roll back an autocommit statement."""
         self.modes.checks_statements = True
         if self.autocommitting and self.transaction is not None:
             self.rollback()

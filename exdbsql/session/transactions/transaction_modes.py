@@ -48,10 +48,10 @@ class TransactionModes:
         self.refresh()
 
     def choose(self, modes: Modes) -> None:
-        """Say it for the current or next transaction.
+        """Set the modes of the current or next transaction.
 
         Raises:
-            ProgrammingError: no isolation level (22023).
+            ProgrammingError: the isolation level is unknown (22023).
         """
         if modes.isolation is not None:
             check_mode("transaction_isolation", modes.isolation)
@@ -63,10 +63,10 @@ class TransactionModes:
         self.refresh()
 
     def choose_for_session(self, modes: Modes, *, in_transaction: bool) -> None:
-        """Say it for all later transactions of the session; `in_transaction`: if this one is not rolled back.
+        """Set the session's default modes. With `in_transaction`, a rollback undoes the change.
 
         Raises:
-            ProgrammingError: no isolation level (22023).
+            ProgrammingError: the isolation level is unknown (22023).
         """
         if modes.isolation is not None:
             self._settings.set("default_transaction_isolation", modes.isolation, in_transaction=in_transaction)
@@ -99,7 +99,7 @@ class TransactionModes:
         self.refresh()
 
     def refresh(self) -> None:
-        """Work out the modes from what was said."""
+        """Combine the chosen modes with the session's defaults."""
         chosen = self.chosen
         self.isolation_name = name = chosen.isolation or self._settings.get("default_transaction_isolation")
         self.isolation = READ_COMMITTED if name == "read uncommitted" else name
@@ -108,7 +108,7 @@ class TransactionModes:
         self.choose_steps()
 
     def choose_steps(self) -> None:
-        """Work out the steps of the next statements."""
+        """Decide which steps of the pipeline the next statements need."""
         self.waits = self._settings.get("row_locks") == "wait"
         self.replays = self.isolation == READ_COMMITTED and not self.waits
         self.checks_statements = self.waits or self.replays or self.read_only or self._in_cluster
