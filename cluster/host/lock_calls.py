@@ -1,6 +1,6 @@
 """The cluster-wide locks as threads and fibers use them. Each call is work for the node's event loop."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import cast
 
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
@@ -30,7 +30,7 @@ class LockCalls:
         """The watch over the advisory locks of the current runtime."""
         return self._listener.runtime.locks.advisory
 
-    def acquire(self, *requests: LockRequest) -> Call | int:
+    def acquire(self, requests: Sequence[LockRequest]) -> Call | int:
         """Return the outcome, or a call that will have it or an error. The caller must be shielded from cancellation."""
         call = Request(self._run_calls)
         requests[0].notify = call.settle

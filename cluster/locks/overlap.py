@@ -8,13 +8,18 @@ from exdbsql.schema.values.spans import ConflictSet, comparison_of
 class OverlappingKeys(set[Hashable]):
     """A set with an index that is built on first use. The index keeps removed keys, and a search skips them."""
 
-    __slots__ = ("_comparison", "_index", "_indexed")
+    __slots__ = ("_comparison", "_index", "_indexed", "_operators")
 
     def __init__(self, operators: Sequence[str], keys: Iterable[Hashable] = ()) -> None:
         super().__init__(keys)
+        self._operators = operators
         self._comparison = comparison_of(tuple(operators))
         self._index: ConflictSet | None = None
         self._indexed: set[Hashable] = set()
+
+    def copy(self) -> "OverlappingKeys":
+        """Return the same keys without the index."""
+        return OverlappingKeys(self._operators, self)
 
     def update(self, *groups: Iterable[Hashable]) -> None:
         """Add keys. No other method may add one."""

@@ -281,7 +281,7 @@ class LockServer:
         for request in requests:
             if request.space == RELATIONS:
                 self._contest(requests)
-        if (outcome := self.table.acquire(*requests)) == WAITING:
+        if (outcome := self.table.acquire(requests)) == WAITING:
             self.table.notify_later(owner, partial(self._answer, *owner, number))
         else:
             self._answer(*owner, number, outcome)
@@ -304,7 +304,7 @@ class LockServer:
         if isinstance(answer, Drawn):
             requests = requests + messages.value_locks(owner, spaces, answer.values)
             if requests and self.table.are_free(requests):
-                self.table.acquire(*requests)
+                self.table.acquire(requests)
                 position = self._log.position_for(owner[0], self._released_at)
         result = answer if isinstance(answer, int) else tuple(answer)
         self._send(owner[0], (messages.DRAWN, owner[1], number, result, position))

@@ -106,7 +106,7 @@ class LockRequest:
         self.owner = owner
         self.space = space
         self.keys: set[Hashable] = (
-            OverlappingKeys(space[2], keys) if space[0] == EXCLUSION else keys if isinstance(keys, set) else set(keys)
+            OverlappingKeys(space[2], keys) if space[0] == EXCLUSION else keys if type(keys) is set else {*keys}
         )
         self.order = keys
         self.mode = mode
@@ -165,14 +165,14 @@ class LockTable:
         self._waiting: dict[Owner, LockRequest] = {}
         self._leases: dict[tuple[Space, Hold], float] = {}
 
-    def acquire(self, *requests: LockRequest) -> int:
+    def acquire(self, requests: Sequence[LockRequest]) -> int:
         """Acquire locks of one owner in turn. Return GRANTED, or the first other outcome; the earlier locks then stay.
 
         `notify_later` must follow WAITING.
         """
         for request in requests:
             self.guard(request)
-            if self._waiting or request.space in self._held:
+            if self._waiting or (request.space in self._held and self._holders(request)):
                 self._waiting.pop(request.owner, None)  # `_go_on` runs while the previous request is being granted.
                 request.blocker = self._blocker(request)
             if request.blocker is None:
@@ -197,7 +197,7 @@ class LockTable:
 
     def _go_on(self, rest: Sequence[LockRequest], notify: Callable[[object], object], outcome: object) -> None:
         if outcome == GRANTED:
-            outcome = self.acquire(*rest)
+            outcome = self.acquire(rest)
         if outcome == WAITING:
             self.notify_later(rest[0].owner, notify)
         else:
@@ -238,12 +238,13 @@ class LockTable:
         if request.mode & (PROBE | AWAIT_WRITERS):
             return
         hold = (owner, request.mode, request.for_session)
-        if space in self._held and (keys := self._held[space].get(hold)) is not None:
-            keys.update(request.keys)
+        holds = self._held.get(space) or {}
+        if hold in holds:
+            holds[hold].update(request.keys)
         else:
             self._owned.setdefault(owner, {})[space, hold] = None  # First, so that `release` cleans up after Ctrl-C.
-            keys = OverlappingKeys(space[2], request.keys) if space[0] == EXCLUSION else request.keys.copy()
-            self._held.setdefault(space, {})[hold] = keys
+            holds[hold] = request.keys.copy()
+            self._held[space] = holds
         if request.lease_s:
             self._leases[space, hold] = self.now + request.lease_s
 
@@ -365,10 +366,11 @@ class LockTable:
     def _holders(self, request: LockRequest) -> list[Hold]:
         found, wanted = [], request.keys
         for hold, keys in self._held.get(request.space, {}).items():
-            may_conflict = hold[0] != request.owner and (not keys.isdisjoint(wanted) or ALL in keys or ALL in wanted)
-            if may_conflict and request.conflicts(hold[1], keys):
+            if hold[0] == request.owner or (keys.isdisjoint(wanted) and ALL not in keys and ALL not in wanted):
+                continue
+            if request.conflicts(hold[1], keys) and (request.writers is None or hold[0] in request.writers):
                 found.append(hold)
-        return found if request.writers is None else [hold for hold in found if hold[0] in request.writers]
+        return found
 
     def _ahead(self, request: LockRequest) -> list[LockRequest]:
         """The earlier requests that must be granted first."""

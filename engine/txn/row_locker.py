@@ -30,7 +30,7 @@ class RowLocker(Protocol):
     def ordered(self) -> "OrderedSource | None":
         """The session's source of ordered sequence values, or None if it uses the node's blocks."""
 
-    def lock(self, needs: Sequence[Need], *, waits: bool = True) -> bool:
+    def lock(self, needs: Sequence[Need], waits: bool = True) -> bool:
         """Take locks in one request. Without `waits`, return False if one is busy; earlier ones may stay."""
 
     def lock_soon(self, needs: Sequence[Need], verify: Callable[[], None]) -> None:

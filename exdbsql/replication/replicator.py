@@ -109,6 +109,8 @@ class Replication:
         self._free_places: list[int] = []
         self._new_places = itertools.count()
         self._process = commit_ids.new_process()
+        self.on_detachment: Callable[[bool], None] = lambda is_detached: None
+        """Called when `is_detached` changes."""
         self._detachment: Detachment | None = None
         self._has_former_changes = False
         """Replicated rows were changed in a former incarnation outside of the cluster, and it is not known any more which."""
@@ -157,7 +159,7 @@ class Replication:
                 self.node.begin_anew(self._save_for_another)
         if detached:
             self._has_former_changes = self.storage is not None and self.storage.has_detached_changes
-            self._detachment = Detachment(self._engine)
+            self._set_detachment(Detachment(self._engine))
 
     def _save_for_another(self, another: bool) -> None:
         """The node was outside of its cluster when it ended, and joins. Where that is another cluster, nobody else may have its rows."""
@@ -231,12 +233,16 @@ class Replication:
         """Whether the node is outside of its cluster by its own wish, and every commit is local."""
         return self._detachment is not None
 
+    def _set_detachment(self, detachment: Detachment | None) -> None:
+        self._detachment = detachment
+        self.on_detachment(detachment is not None)
+
     def detach(self) -> None:
         """Leave without waiting for the others; nothing happens where that was done already."""
         self.node.detach()
         self._engine.exchange.drop_kept()  # where the node has not listened yet, nobody else does that
         if self._detachment is None:
-            self._detachment = Detachment(self._engine)
+            self._set_detachment(Detachment(self._engine))
 
     def attach(self, params: ClusterParams | None, *, discard: bool) -> list[pathlib.Path]:
         """Join again, and wait until this node is synchronised.
@@ -274,7 +280,7 @@ class Replication:
         discarded.add(detachment.end(discard_to=discarded.folder))
         self.is_ready = self._is_member = False
         self._engine.sends_keys = False  # It may be another cluster.
-        self._detachment = None
+        self._set_detachment(None)
         if self.storage is not None:
             self.storage.joined()
         try:
@@ -293,7 +299,7 @@ class Replication:
             raise
         except BaseException:
             if self.node.is_detached:
-                self._detachment = Detachment(self._engine)
+                self._set_detachment(Detachment(self._engine))
             raise
         finally:
             if self._detachment is None and params is not None:

@@ -1,6 +1,6 @@
 """The locks of a database: a lock table in this process and, in a cluster, the leader's."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from itertools import count
 from math import inf
 from time import monotonic
@@ -21,7 +21,7 @@ _WAITING_SESSIONS: Final = ("waiting sessions",)
 class Locks(Protocol):
     """A lock table as a session uses it. `LocalLocks` is in this process, and `LockCalls` reaches the leader's."""
 
-    def acquire(self, *requests: LockRequest) -> Call | int:
+    def acquire(self, requests: Sequence[LockRequest]) -> Call | int:
         """Request locks of one owner in turn. Return the outcome, or a call that will have it.
 
         Unless all are granted, the caller must `unlock` each of them. A single busy row lock leaves nothing to undo.
@@ -47,7 +47,7 @@ class LocalLocks:
         self.mutex = new_lock()
         self.guarded = self._table.guarded
 
-    def acquire(self, *requests: LockRequest) -> Call | int:
+    def acquire(self, requests: Sequence[LockRequest]) -> Call | int:
         """Return the outcome, or a call that will have it."""
         with self.mutex:
             for request in requests:
@@ -56,7 +56,7 @@ class LocalLocks:
                     for held in self._weak.contest(request.keys, cluster_wide=False):
                         self._table.grant(held)
             self._table.now = monotonic()
-            outcome = self._table.acquire(*requests)
+            outcome = self._table.acquire(requests)
             if outcome != WAITING:
                 return outcome
             call = Call()
@@ -106,6 +106,7 @@ class LockManager:
 
     Attributes:
         local: the locks of a standalone database, a detached node, and LOCAL and DISTRIBUTED tables.
+        cluster: the cluster-wide locks, or None outside a cluster.
         weak: the weak table locks.
         is_standalone: whether all locks are local.
         may_guard: an object that is false while no optimistic commit needs a lock.
@@ -120,6 +121,13 @@ class LockManager:
         self.may_guard: object = self.local.guarded if replication is None else True
         self._replication = replication
         self._sessions = count(1)
+        self.cluster = self._node_locks = cluster
+        if replication is not None:
+            replication.on_detachment = self._follow_detachment
+            self._follow_detachment(replication.is_detached)
+
+    def _follow_detachment(self, is_detached: bool) -> None:
+        self.cluster = None if is_detached else self._node_locks
 
     def new_owner(self) -> Owner:
         """The identity of a new session."""
@@ -139,14 +147,6 @@ class LockManager:
     def has_waiting_sessions(self) -> bool:
         """Whether a session of a standalone database uses waiting locks."""
         return bool(self._waiting_sessions)
-
-    @property
-    def cluster(self) -> LockCalls | None:
-        """The cluster-wide locks, or None outside a cluster."""
-        replication = self._replication
-        if replication is None or replication.is_detached:
-            return None
-        return getattr(replication.node, "locks", None)
 
     def guarded(self) -> Collection[Space]:
         """The spaces in which optimistic commits must take locks."""

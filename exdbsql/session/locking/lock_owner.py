@@ -9,10 +9,8 @@ In a cluster, a transaction with waiting locks notes the node's lock epoch befor
 SHARE. It can commit only while that epoch lasts (:mod:`exdbsql.cluster.replica.lock_epochs`).
 """
 
-from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from contextlib import suppress
-from functools import partial
 from math import inf
 from time import monotonic, time
 from typing import Any, Final
@@ -104,7 +102,7 @@ class LockOwner:
         self._engine, self._running = engine, running
         self.in_routine = False
         self._granted: list[Grant] = []
-        self._held: dict[Space, dict[int, set[Hashable]]] = defaultdict(partial(defaultdict, set))
+        self._held: dict[Space, dict[int, set[Hashable]]] = {}
         self._used: set[Locks] = set()
         self._used_for_session: set[Locks] = set()
         self._local = manager.local
@@ -146,19 +144,20 @@ class LockOwner:
         """Make a round trip. Messages keep their order, so both sides have then handled all earlier ones."""
         cluster = self.manager.cluster
         if cluster is not None:
-            self._request(cluster, LockRequest(self.owner, ("round trip",), (), PROBE, False))
+            self._request(cluster, [LockRequest(self.owner, ("round trip",), (), PROBE, False)])
 
     def lock_weakly(self, wanted: TableLocks) -> bool:
         """Take weak table locks. Return False if a bounded wait has ended. A node without a quorum goes without."""
-        if self.epoch is None and self.waits and not self.manager.is_standalone:
+        if not self.manager.is_standalone and self.epoch is None and self.waits:
             for table, mode in wanted:
                 if mode != ACCESS_SHARE_LOCK and self._is_replicated(table):
                     self.enter_epoch()
                     break
         self.active = True
         self.weak[wanted] = None
-        if not self.contested:
-            return True
+        return not self.contested or self._lock_contested(wanted)
+
+    def _lock_contested(self, wanted: TableLocks) -> bool:
         tables = frozenset(lock for lock in wanted if not self._is_sequence(lock[0]))
         if tables != wanted and (requests := self.manager.weak.to_request(self._holder, tables)):
             # The holder of a table may go on to alter its sequence, so the statement must wait without that lock.
@@ -183,7 +182,7 @@ class LockOwner:
             self._used.add(locks)
             with suppress(ClusterError):
                 locks.poll(request)
-                if not self._request(locks, request):
+                if not self._request(locks, [request]):
                     return False
         return True
 
@@ -220,20 +219,25 @@ class LockOwner:
         return None
 
     def _acquire(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
-        if self.epoch is None and self.waits and locks is not self._local and requests[0].mode & _FENCED:
+        if locks is not self._local and self.epoch is None and self.waits and requests[0].mode & _FENCED:
             self.enter_epoch()
         self.active = True
         self._used.add(locks)
-        if not self._request(locks, *requests):
+        if not self._request(locks, requests):
             return False
         self._record(locks, requests)
         return True
 
     def _record(self, locks: Locks, requests: Iterable[LockRequest]) -> None:
         for request in requests:
-            if request.mode != PROBE:
-                self._granted.append((locks is not self._local, request.space, request.mode, (*request.keys,)))
-                self._held[request.space][request.mode].update(request.keys)
+            space, mode = request.space, request.mode
+            if mode != PROBE:
+                self._granted.append((locks is not self._local, space, mode, tuple(request.order)))
+                held = self._held.setdefault(space, {})
+                if mode in held:
+                    held[mode] |= request.keys
+                else:
+                    held[mode] = {*request.keys}
 
     def call_sequence_server(self, cluster: LockCalls, wanted: SequenceCall) -> Any:
         """Return the leader's answer, and keep the locks that come with it. Errors are those of `acquire`."""
@@ -259,17 +263,20 @@ class LockOwner:
         """Take a cluster-wide lock that outlasts transactions. The session must not hold it already."""
         locks = self.manager.cluster or self.manager.local
         self._used_for_session.add(locks)
-        return self._request(locks, LockRequest(self.owner, space, {key}, mode, waits, True))
+        return self._request(locks, [LockRequest(self.owner, space, {key}, mode, waits, True)])
 
     def release_for_session(self, space: Space, key: Hashable, mode: int) -> None:
         """Undo `acquire_for_session`."""
         for locks in self._used_for_session:
             locks.unlock(LockRequest(self.owner, space, {key}, mode, False, True))
 
-    def _request(self, locks: Locks, *requests: LockRequest) -> bool:
+    def _request(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
         outcome: object = None
         try:
-            outcome = self._running.shielded(locks.acquire, *requests)  # It may run the node's replica.
+            if locks is self._local:
+                outcome = locks.acquire(requests)
+            else:  # The call may run the node's replica.
+                outcome = self._running.shielded(locks.acquire, requests)
             if isinstance(outcome, Call):
                 outcome = self._wait(locks, requests, outcome)
         finally:
@@ -277,11 +284,13 @@ class LockOwner:
             if outcome != GRANTED and (outcome != BUSY or len(requests) > 1 or requests[0].is_strong):
                 for request in requests:
                     locks.unlock(request)
+        if outcome == GRANTED:
+            self.grants += 1
+            return True
         if outcome == DEADLOCK and not requests[0].mode & IMPLICIT:
             self.counters.deadlocks += 1
             raise _deadlock("The transaction waits for a lock whose holder waits for this transaction.")
-        self.grants += outcome == GRANTED
-        return outcome == GRANTED
+        return False
 
     def _wait(self, locks: Locks, requests: Sequence[LockRequest], call: Call) -> object:
         began, request = monotonic(), requests[0]

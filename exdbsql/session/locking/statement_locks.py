@@ -64,7 +64,7 @@ class StatementLocks(LockOwner):
         self._queue: list[_Queued] = []
         self._has_left_locks = False
 
-    def lock(self, needs: Iterable[Need], *, waits: bool = True) -> bool:
+    def lock(self, needs: Iterable[Need], waits: bool = True) -> bool:
         """Take locks with one call of each lock table. Without `waits`, return False if one is busy; others may stay."""
         if self._queue:
             self.settle()
@@ -80,14 +80,14 @@ class StatementLocks(LockOwner):
             return False
         return cluster is None or not remote or self._acquire(cluster, remote)
 
-    def _missing(self, store: TableStore, space: Space, keys: Collection[Any], mode: int) -> list[Any]:
+    def _missing(self, store: TableStore, space: Space, keys: Collection[Any], mode: int) -> tuple[Any, ...]:
         """The keys that no lock of the transaction covers."""
-        held, missing = self._held, [*keys]
+        held, missing = self._held, tuple(keys)
         if modes.RELATIONS in held and space[1] in self._held_keys(modes.RELATIONS, modes.ACCESS_EXCLUSIVE_LOCK):
-            return []
+            return ()
         for other, locked in held[space].items() if space in held else ():
             if not locked.isdisjoint(missing) and (other == mode or self._covers(store, other, mode)):
-                missing = [*filterfalse(locked.__contains__, missing)]
+                missing = tuple(filterfalse(locked.__contains__, missing))
         return missing
 
     def _covers(self, store: TableStore, held: int, wanted: int) -> bool:

@@ -37,7 +37,7 @@ def test_the_rest_doubles_while_the_leadership_comes_back():
 @pytest.mark.slow
 def test_a_follower_that_requests_all_locks_becomes_leader_and_keeps_them(tmp_path, monkeypatch):
     def lock(node_id, key):
-        answer = made.nodes[node_id].node.locks.acquire(LockRequest((node_id, 1), ("row", 1), {key}, UPDATED, False))
+        answer = made.nodes[node_id].node.locks.acquire([LockRequest((node_id, 1), ("row", 1), {key}, UPDATED, False)])
         return answer if isinstance(answer, int) else answer.wait(DEADLINE_S) and answer.result
 
     def leads(node_id):

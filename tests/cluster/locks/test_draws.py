@@ -20,7 +20,7 @@ def test_the_locks_of_a_draw_are_granted_together_or_not_at_all(space, key, is_f
     server = LockServer(
         0, [], lambda _, message: sent.append(message), SimpleNamespace(position_for=lambda *_: 9), sequences
     )
-    server.table.acquire(LockRequest((0, 1), space, {key}, FOR_UPDATE))
+    server.table.acquire([LockRequest((0, 1), space, {key}, FOR_UPDATE)])
     reference = messages.to_wire(LockRequest((1, 1), PARENTS, {7}, KEY_SHARE))
     server.receive(1, (messages.DRAW, 1, 2, 3, 1, (reference,), (CHILDREN,)))
     assert sent == [(messages.DRAWN, 1, 2, tuple(drawn), 9 if is_free else None)]

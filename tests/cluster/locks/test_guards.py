@@ -13,7 +13,7 @@ ROWS = ("row", 1)
 
 def test_a_reservation_guards_only_its_rows():
     table = LockTable()
-    table.acquire(LockRequest((0, 1), ROWS, {(7, "a")}, PRIORITY))
+    table.acquire([LockRequest((0, 1), ROWS, {(7, "a")}, PRIORITY)])
     guards = frozenset(codec.unpack_tuples(codec.pack(tuple(table.guarded))))
     for others in ([], [(8, "a"), (9, "a")]):
         assert is_guarded(guards, ROWS, {(7, "a"), *others})
@@ -28,7 +28,7 @@ def test_every_locked_row_is_guarded_until_its_release(seed):
         owner = (0, rng.randrange(6))
         table.release(owner)
         keys = {ALL} if rng.random() < 0.02 else set(rng.sample(range(200), rng.choice([1, 1, 3, 40])))
-        table.acquire(LockRequest(owner, ROWS, keys, rng.choice([PRIORITY] * 20 + [COMMIT, SHARED, EXCLUSIVE])))
+        table.acquire([LockRequest(owner, ROWS, keys, rng.choice([PRIORITY] * 20 + [COMMIT, SHARED, EXCLUSIVE]))])
         table.now += rng.random() ** 4
         table.expire()
         assert len(table.guarded) <= MAX_KEY_GUARDS + 1

@@ -27,7 +27,7 @@ class Table(LockTable):
 
     def ask(self, session, keys, mode=EXCLUSIVE, **options):
         request = LockRequest((0, session), SPACE, set(keys), mode, **options)
-        self.outcomes[session] = self.acquire(request)
+        self.outcomes[session] = self.acquire([request])
         request.notify = lambda outcome: self.outcomes.update({session: outcome})
         return self.outcomes[session]
 
@@ -97,10 +97,10 @@ def test_a_wait_for_writers_neither_delays_nor_awaits_later_ones():
     table, outcomes = LockTable(), []
 
     def write(session):
-        return table.acquire(LockRequest((1, session), RELATIONS, {7}, ROW_EXCLUSIVE_LOCK))
+        return table.acquire([LockRequest((1, session), RELATIONS, {7}, ROW_EXCLUSIVE_LOCK)])
 
     table.grant(LockRequest((1, -1), RELATIONS, {7}, UNREPORTED))
-    table.acquire(LockRequest((0, 1), RELATIONS, {7}, AWAIT_WRITERS))
+    table.acquire([LockRequest((0, 1), RELATIONS, {7}, AWAIT_WRITERS)])
     table.notify_later((0, 1), outcomes.append)
     assert write(1) == GRANTED
     table.release((1, -1))
@@ -111,6 +111,6 @@ def test_a_wait_for_writers_neither_delays_nor_awaits_later_ones():
 
 def test_a_table_stays_contested_while_an_earlier_request_of_its_call_waits():
     table = LockTable()
-    table.acquire(LockRequest((1, 1), RELATIONS, {7}, ROW_EXCLUSIVE_LOCK))
-    table.acquire(*[LockRequest((0, 1), RELATIONS, {one}, AWAIT_WRITERS) for one in (7, 8)])
+    table.acquire([LockRequest((1, 1), RELATIONS, {7}, ROW_EXCLUSIVE_LOCK)])
+    table.acquire([LockRequest((0, 1), RELATIONS, {one}, AWAIT_WRITERS) for one in (7, 8)])
     assert table.strong_tables() == {7, 8}

@@ -25,8 +25,8 @@ def conflicts(space, modes):
 
     def mark(held, wanted):
         table = LockTable()
-        assert table.acquire(LockRequest((0, 1), space, {1}, held)) == GRANTED
-        return {GRANTED: ".", BUSY: "X"}[table.acquire(LockRequest((0, 2), space, {1}, wanted, waits=False))]
+        assert table.acquire([LockRequest((0, 1), space, {1}, held)]) == GRANTED
+        return {GRANTED: ".", BUSY: "X"}[table.acquire([LockRequest((0, 2), space, {1}, wanted, waits=False)])]
 
     return {name: "".join(mark(held, wanted) for wanted in modes.values()) for name, held in modes.items()}
 
@@ -42,7 +42,7 @@ def test_row_modes(changes):
 
 def ask(table, outcomes, session, keys):
     request = LockRequest((0, session), ROWS, tuple(keys), FOR_UPDATE)
-    outcomes[session] = table.acquire(request)
+    outcomes[session] = table.acquire([request])
     request.notify = lambda outcome: outcomes.update({session: outcome})
 
 

@@ -64,7 +64,7 @@ def test_a_lock_is_busy_exactly_if_a_value_conflicts(operators):
         others = [key for other in held if other != number for key in held[other]]
         is_busy = any(conflict(operators, key, other) for key in keys for other in others)
         request = LockRequest((0, number), (EXCLUSION, 1, operators), keys, EXCLUSIVE, waits=False)
-        assert table.acquire(request) == (BUSY if is_busy else GRANTED)
+        assert table.acquire([request]) == (BUSY if is_busy else GRANTED)
         held[number] |= set() if is_busy else keys
         if rng.random() < 0.4:
             table.unlock(request)
