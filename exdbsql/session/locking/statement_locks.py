@@ -30,11 +30,11 @@ from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.locking.lock_owner import LockOwner
 
-_COVERING: Final = {
-    KEY_SHARE: (SHARED, modes.NO_KEY_UPDATE, modes.FOR_UPDATE, modes.UPDATED, modes.REPLACED),
-    modes.UPDATED: (modes.NO_KEY_UPDATE, modes.FOR_UPDATE, modes.REPLACED),
-}
-"""The locks that make a request to the leader unnecessary."""
+_COVER_UPDATED: Final = modes.NO_KEY_UPDATE | modes.FOR_UPDATE | modes.REPLACED
+"""The locks that may save an update its request to the leader."""
+
+_COVER_KEY_SHARE: Final = _COVER_UPDATED | modes.UPDATED | SHARED
+"""The locks that conflict with all that KEY_SHARE conflicts with."""
 
 
 class _Queued(NamedTuple):
@@ -91,8 +91,10 @@ class StatementLocks(LockOwner):
         return missing
 
     def _covers(self, store: TableStore, held: int, wanted: int) -> bool:
-        is_stronger = not self.manager.is_standalone and held in _COVERING.get(wanted, ())
-        return is_stronger and (wanted == KEY_SHARE or not _may_free_values(store))
+        if wanted == KEY_SHARE:
+            return held & _COVER_KEY_SHARE != 0
+        is_stronger = wanted == modes.UPDATED and held & _COVER_UPDATED != 0
+        return is_stronger and not self.manager.is_standalone and not _may_free_values(store)
 
     def lock_soon(self, needs: Sequence[Need], verify: Callable[[], None]) -> None:
         """Take locks and then call `verify`, at the latest in `settle`."""
