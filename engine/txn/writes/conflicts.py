@@ -14,7 +14,7 @@ from exdbsql.engine.txn.row_locks import catch_up, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import newer_holders
 from exdbsql.schema.base.lock_modes import REPLACED
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.base.preemption import give_way, preempted
 
 _LARGEST_BATCH: Final = 1024
 
@@ -62,13 +62,16 @@ def lock_proposed(
 
 def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row], mode: int) -> bool:
     """Return False if a lock is busy, or if the snapshot had to move so that the search must be repeated."""
-    existing, new = list[Key](), list[Row]()
-    for row in yielding(rows):
+    existing: list[Key] = []
+    new: list[Row] = []
+    for row in rows:
+        if preempted:
+            give_way()
         if (key := find_conflict(txn, store, arbiters, row)[0]) is None:
             new.append(row)
         else:
             existing.append(key)
-    needs: list[Need] = [(rows_of(store), existing, mode)]
+    needs: list[Need] = [(rows_of(store), existing, mode)] if existing else []
     keys, values = _new_keys(txn, store, new) if new else ([], [])
     if new:
         needs += [(rows_of(store), keys, REPLACED), *starmap(value_lock, values)]
@@ -81,10 +84,7 @@ def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], ro
     if store.changed_at <= txn.snapshot:
         return True
     changed = [*changed_rows(txn, store, existing, mode, txn.snapshot)]
-    taken = [key for key in keys if store.changed_since(key, txn.snapshot) and _is_arbiter(store, arbiters)]
-    for index, listed in values:
-        if not arbiters or index.name in arbiters:
-            taken += [key for value in listed for key in newer_holders(txn, index, value)]
+    taken = _taken_since_snapshot(txn, store, arbiters, keys, values)
     if not (changed or taken):
         return True
     if not catch_up(txn):
@@ -101,5 +101,14 @@ def _new_keys(txn: Transaction, store: TableStore, rows: list[Row]) -> tuple[lis
     return keys, [one for one in values if one[0].name not in txn.deferral.deferred_of(store)]
 
 
-def _is_arbiter(store: TableStore, arbiters: tuple[str, ...]) -> bool:
-    return store.primary is not None and (not arbiters or store.primary.name in arbiters)
+def _taken_since_snapshot(
+    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], keys: list[Key], values: NewValues
+) -> list[Key]:
+    """The rows that have got one of the keys or values of the arbiters since the snapshot."""
+    taken = []
+    if store.primary is not None and (not arbiters or store.primary.name in arbiters):
+        taken += [key for key in keys if store.changed_since(key, txn.snapshot)]
+    for index, listed in values:
+        if not arbiters or index.name in arbiters:
+            taken += [key for value in listed for key in newer_holders(txn, index, value)]
+    return taken

@@ -113,7 +113,8 @@ def check_keys(txn: Transaction, store: TableStore, changed: Changed) -> None:
 def _lock_values(
     txn: Transaction, index: Index, values: dict[Key, Any], changed: Changed, *, is_deferred: bool
 ) -> None:
-    new, needs = [*filterfalse(index.is_null, values.values())], list[Need]()
+    new = [*filterfalse(index.is_null, values.values())]
+    needs: list[Need] = []
     if index.unique and not index.is_computed and (rekeyed := [*filter(changed.get, values)]):
         needs.append((rows_of(index.store), rekeyed, REPLACED))
     if is_deferred:  # The check waits at the commit. Until then, a free value is locked so that others wait.
