@@ -90,12 +90,13 @@ def queues_events(change: Change, catalog: Catalog) -> bool:
     return not (assigned.isdisjoint(keys) and all(key.is_valid for key in table.foreign_keys))
 
 
-def final_checks(change: Change, catalog: Catalog) -> list[str]:
-    """The functions that check the keys of a change that queues no events."""
+def final_checks(change: Change, catalog: Catalog, *, only_updates: bool = False) -> list[str]:
+    """The functions that check the keys of a change that queues no events, or only those of its updated rows."""
     if not isinstance(change, (Insert, Update)):
         return []
     table, indexes = change.row.table, catalog.table(change.row.table.name).checked_indexes
-    written = _updated_columns(change) if isinstance(change, Update) else frozenset(range(len(table.columns)))
+    inserts = isinstance(change, Insert) and not only_updates
+    written = frozenset(range(len(table.columns))) if inserts else _updated_columns(change)
     has_values = any(index.is_computed or not written.isdisjoint(index.positions) for index in indexes)
     has_references = any(not written.isdisjoint(table.column_positions(key.columns)) for key in table.foreign_keys)
     return ["check_keys"] * has_values + ["check_references"] * has_references

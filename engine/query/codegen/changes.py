@@ -280,7 +280,8 @@ class _ChangeCompiler:
             lines = [f"statement.write_row({self.triggers[event]}, {self.store}, key, old, {_new(event)})"]
         else:
             lines = [self._changing(event, f"{{key: {_new(event)}}}", "{key: old}")]
-            lines += ["changed.setdefault(key, old)"] * bool(self.checks)
+            if self.checks and steps.final_checks(self.change, self.module.database, only_updates=True):
+                lines.append("changed.setdefault(key, old)")
         return lines + result if is_observed else result + lines
 
     def _inserting(self, rows: str) -> list[str]:
