@@ -157,3 +157,16 @@ def test_a_lock_timeout_leaves_no_request_behind(database, sessions):
     assert locked_rows(database) == [1]
     two.commit()
     assert counts(one) == [2, 1, 0]
+
+
+def test_a_reference_keeps_its_row_locked_with_or_without_a_stronger_lock(sessions):
+    one, two = sessions
+    one.execute("CREATE TABLE child (parent integer REFERENCES c)")
+    one.commit()
+    one.execute(INCREMENT, (1,))
+    one.execute("SAVEPOINT s")
+    one.execute(INCREMENT, (2,))
+    one.execute("INSERT INTO child VALUES (1), (2), (3)")
+    one.execute("ROLLBACK TO s")
+    one.execute("INSERT INTO child VALUES (1), (2)")
+    assert two.execute("SELECT id FROM c FOR UPDATE SKIP LOCKED").fetchall() == [(3,)]
