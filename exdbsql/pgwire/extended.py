@@ -2,12 +2,13 @@
 
 import struct
 from functools import partial
+from typing import Final
 
 from exdbsql.commands.definition_use import uses_definitions
 from exdbsql.common.binary_values import decode_text
 from exdbsql.common.result import Shape
 from exdbsql.pgwire import backend, frontend
-from exdbsql.pgwire.implicit_blocks import ENDS_TRANSACTION
+from exdbsql.pgwire.implicit_blocks import BEGINS_TRANSACTION, ENDS_TRANSACTION
 from exdbsql.pgwire.output import Output, remember
 from exdbsql.pgwire.portals import BoundCursor, Portal, portal_of
 from exdbsql.pgwire.statements import DESCRIBED_LATE, NO_ROWS, NamedStatement, ParsedStatement, Statement, from_sql
@@ -17,6 +18,9 @@ from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.forecast import FEW_BYTES
 from exdbsql.session.plans import SHORT_TEXT
+
+_BLOCK_CONTROL: Final = BEGINS_TRANSACTION | ENDS_TRANSACTION
+"""These statements use no definitions, so the node need not be current for them."""
 
 
 class ExtendedProtocol:
@@ -182,7 +186,7 @@ class ExtendedProtocol:
                     self._catch_up(prepared.text)
                 return self._executor.offload_statement(partial(from_sql, session, prepared))
             statement = prepared.statement
-        if session.consistency.catches_up:
+        if session.consistency.catches_up and statement.word not in _BLOCK_CONTROL:
             self._catch_up(statement.text, is_planned=statement.plan is not None)
         return statement
 

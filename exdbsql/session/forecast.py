@@ -47,7 +47,7 @@ class Forecast:
         transaction = self._block.transaction
         return (
             planned.dictionary is self._plans.catalog.dictionary
-            and (transaction is None or replays_soon(transaction))
+            and (transaction is None or not transaction.log or replays_soon(transaction.log))
             and not (planned.writes and self._write_blocks(planned))
             and self._database.is_at_hand
         )
@@ -111,7 +111,7 @@ class Forecast:
             return True
         if transaction.deferred_events is not None or (block.cursors and block.cursors_to_complete()):
             return False
-        if not self._database.is_at_hand or not replays_soon(block.transaction):
+        if not self._database.is_at_hand or (transaction.log and not replays_soon(transaction.log)):
             return False
         replication = None if self._database.storage is None else self._database.replication
         if replication is not None and (replication.holds_up_writes or transaction.written_kinds - {REPLICATED}):

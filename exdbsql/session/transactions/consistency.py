@@ -84,14 +84,10 @@ class Consistency:
 
     def is_current_by_lease(self) -> bool:
         """Whether a statement may begin without catching up. Requires `catches_up`."""
-        self._is_current = self.has_lease()
-        return self._is_current
-
-    def has_lease(self) -> bool:
-        """Whether the node is current by its lease. Requires `catches_up`."""
         replication = self._database.replication
         assert replication is not None
-        return not self.linearizable and bool(replication.node.reads.is_current())
+        self._is_current = not self.linearizable and replication.node.reads.is_current()
+        return self._is_current
 
     def catch_up(self) -> None:
         """Wait until the node is current or cut off. A cancellation or `statement_timeout` fails the transaction.

@@ -83,12 +83,10 @@ class _Entry(NamedTuple):
     given: dict[int, list[Any]]
 
 
-def replays_soon(transaction: Transaction | None) -> bool:
-    """Whether a replay is impossible, or brief enough for an event loop."""
-    if transaction is None or not transaction.log:
-        return True
-    return len(transaction.log) <= SHORT_REPLAY and all(
-        entry is not None and entry.planned.is_short and entry.call is entry.planned.run for entry in transaction.log
+def replays_soon(log: list[Any]) -> bool:
+    """Whether the replay of a transaction's log is brief enough for an event loop."""
+    return len(log) <= SHORT_REPLAY and all(
+        entry is not None and entry.planned.is_short and entry.call is entry.planned.run for entry in log
     )
 
 
