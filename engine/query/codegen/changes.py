@@ -188,7 +188,8 @@ class _ChangeCompiler:
         may_repeat = bool(updating) and not (self.has_one_row or self.statement.bound.is_batch)
         if may_repeat:
             inserting.append("seen.update(keys)")
-            updating = ["if key in seen:", "    conflicts_twice()", *updating, "seen.add(key)"]
+            new_key = f"{self.store}.key_of(row)" if self.change.row.table.primary_key else "key"
+            updating = ["if key in seen:", "    conflicts_twice()", *updating, f"seen.add({new_key})"]
         body = [f"key, old = find_conflict({search}, row)", "if old is None:", *indented(inserting)]
         body += ["else:", *indented(updating)] if updating else []
         lines = ["seen = set()"] * may_repeat
@@ -223,7 +224,7 @@ class _ChangeCompiler:
         if change.may_repeat and not change.row.is_view:  # As in PostgreSQL, SET is computed for every joined row.
             lines.append("seen = set()")
             body += [computing.pop(0)] if values else []
-            body += ["if key in seen:", "    continue", "seen.add(key)"]
+            computing = ["if key in seen:", "    continue", *computing, "seen.add(key)"]
         body += computing
         if self.writes_singly:
             return lines + self._loop(found.loop, body + self._writing_row(event))
@@ -235,14 +236,11 @@ class _ChangeCompiler:
         body: list[str] = []
         for number, when in enumerate(change.whens):
             if (event := when.action.upper()) != "NOTHING":
-                matched = [
-                    f"key, old = {found.key}, {found.old}",
-                    "if key in seen:",
-                    "    merges_twice()",
-                    "seen.add(key)",
-                ]
                 lines = self._computing(event, when.row, change.target_rel, self.frame) + self._writing_row(event)
-                body += [f"if action == {number}:", *indented(matched * when.matched + lines)]
+                if when.matched:
+                    target = f"key, old = {found.key}, {found.old}"
+                    lines = [target, "if key in seen:", "    merges_twice()", *lines, "seen.add(key)"]
+                body += [f"if action == {number}:", *indented(lines)]
         return ["seen = set()", *self._loop(found.loop, body or ["pass"])]
 
     # The steps of a row
