@@ -229,6 +229,10 @@ class Database:
         if self.replication is not None:
             self.replication.require_quorum()
 
+    def supports_level(self, level: int) -> bool:
+        """Whether all members are known to support a feature level. True without a cluster."""
+        return self.replication is None or bool(self.replication.node.supports_level(level))
+
     def require_level(self, level: int, feature: str) -> None:
         """Call this before proposing a log entry that needs a feature level. The first call activates the level.
 
