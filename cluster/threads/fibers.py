@@ -375,13 +375,13 @@ def _held_by_fiber(lock: "threading.Lock") -> Iterator[None]:
         lock.release()
 
 
-def offload(work: Callable[[], T], threads: Executor | None = None) -> T:
+def offload(work: Callable[[], T]) -> T:
     """Call a blocking function. In a fiber, a thread calls it while the loop continues."""
     fiber = current()
     if fiber is None:
         return work()
     pause = _Pause()
-    future = (threads or fiber.fibers.threads).submit(work)
+    future = fiber.fibers.threads.submit(work)
     future.add_done_callback(lambda _: pause.end())
     fiber.wait_for(pause)
     return future.result()

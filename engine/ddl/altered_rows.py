@@ -181,7 +181,7 @@ def write_all_rows(
     altered.fill({})
     volatile = volatile_column(action.statement, action.made, action.new)
     if volatile is not None:
-        move_writes(transaction, altered.store, seen, without_value(action.old, action.new, volatile))
+        move_writes(transaction, altered.store, seen, without_value(action.old, volatile))
         return
     has_new_keys = not same_key(action.old, action.new)
     change = action.row_change(transaction)

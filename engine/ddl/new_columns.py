@@ -69,7 +69,7 @@ def rows_without_values(name: str) -> ConflictError:
     )
 
 
-def without_value(old: Table, new: Table, position: int) -> RowChange:
+def without_value(old: Table, position: int) -> RowChange:
     """The function that makes a new row of an old one, with nothing in the new column yet."""
     assert position == len(old.columns), "a new column is the last"
     return lambda row: (*row, None)

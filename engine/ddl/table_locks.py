@@ -3,7 +3,6 @@
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
-from typing import Final
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes, is_same_table
 from exdbsql.engine.txn.sequences import restarted_by
@@ -25,9 +24,7 @@ from exdbsql.schema.model.ddl_statements import (
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.table import ForeignKey, ReferentialAction, Table
-
-_ONLY_CHECKS: Final = (ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT)
+from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Table
 
 
 def locks_of_change(
@@ -43,7 +40,7 @@ def locks_of_change(
         for child, key in dictionary.referencing(parent):
             if parent == table.name and not deletes and set(assigned or ()).isdisjoint(key.parent_columns):
                 continue
-            acts = key.on_update not in _ONLY_CHECKS or (deletes and key.on_delete not in _ONLY_CHECKS)
+            acts = key.on_update not in ONLY_CHECKS or (deletes and key.on_delete not in ONLY_CHECKS)
             locks.add((child.id, modes.ROW_EXCLUSIVE_LOCK if acts else modes.ROW_SHARE_LOCK))
             if acts and child.name not in seen:
                 seen.add(child.name)

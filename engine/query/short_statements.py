@@ -67,10 +67,9 @@ from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, U
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.index_conditions import is_null_value
 from exdbsql.engine.query.rules.index_searches import served_filters
-from exdbsql.engine.query.semantics.plan_dependencies import ONLY_CHECKS
 from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import ForeignKey, Sequence, Table
+from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Sequence, Table
 
 MAX_ROWS: Final = 100
 """Rows of VALUES, or keys in an IN list."""

@@ -5,7 +5,6 @@ It is valid for the types and the search path under which it was compiled.
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from contextvars import copy_context
 from decimal import getcontext
 from functools import partial
 from itertools import count
@@ -13,7 +12,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.catalog.oids import class_oid
-from exdbsql.engine.query.codegen.function import with_exact_numerics
+from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.runtime.routines import register_isolated_compiler
 from exdbsql.engine.routines import errors
 from exdbsql.engine.routines.builder import Builder, Code, Facts
@@ -199,7 +198,7 @@ class _Frame:
         arguments = ", ".join(["txn", *map(builder.local, self.inputs)])
         with builder.block(f"def routine({arguments})"):
             with builder.block("if type(getcontext()) is not NumericContext"):
-                builder.add(f"return {builder.call(_with_exact_numerics, 'routine', arguments)}")
+                builder.add(f"return {builder.call(in_numeric_context, 'routine', arguments)}")
             builder.add(f"{JUMP} = {ROW_COUNT} = 0")
             if self.result.form == "set":
                 builder.add(f"{RESULTS} = []")
@@ -222,10 +221,6 @@ def _variable_type(kind: SqlType) -> SqlType:
     """An argument of an anonymous row type can take rows of any other shape."""
     base = base_and_domain(kind)[0]
     return RECORD if base.is_record and not base.is_composite else kind
-
-
-def _with_exact_numerics(routine: Callable[..., Any], *arguments: Any) -> Any:
-    return with_exact_numerics(copy_context()).run(routine, *arguments)
 
 
 def _title(routine: Routine, names: Names) -> str:

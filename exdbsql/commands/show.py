@@ -30,8 +30,9 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.stored_names import split_name, without_prefixes
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.dictionary import Dictionary, Table
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.printer import comment_sql, create_sequence_sql, create_table_sql, sequence_owner_sql
+from exdbsql.schema.model.table import Table
 
 
 def _shape(kind: str, *columns: str) -> Shape:

@@ -100,11 +100,6 @@ class WireSocket:
         self._given_up = ""
         self.limit = messages.HANDSHAKE_LIMIT
 
-    @property
-    def is_encrypted(self) -> bool:
-        """Whether the connection uses TLS."""
-        return self._tls is not None
-
     def start_tls(self, tls: TlsStream) -> None:
         """Run the TLS handshake. Unread plaintext is dropped, because anybody could have sent it.
 

@@ -28,8 +28,8 @@ VERSIONS_LEVEL: Final = 2
 class LoggedSequences:
     """A :class:`~exdbsql.engine.txn.sequences.SequenceLog`. `ask` returns errors, and raises if nothing was proposed."""
 
-    def __init__(self, values: SequenceValues, ask: Callable[[bytes], object]) -> None:
-        self._values, self._ask = values, ask
+    def __init__(self, ask: Callable[[bytes], object]) -> None:
+        self._ask = ask
 
     def take(self, sequence_id: int, number: int) -> tuple[range, object]:
         """Take at most `number` values for this node. Return them and the sequence's generation.

@@ -5,15 +5,12 @@ also skips the checks of foreign keys, so the script checks them before it commi
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
 
 from exdbsql.replication.replay_order import Change
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import ForeignKey, ReferentialAction, Table
-
-_ONLY_CHECKS: Final = frozenset({ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT})
+from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Table
 
 
 def without_side_effects(statements: Iterable[str], changes: Sequence[Change], dictionary: Dictionary) -> Iterator[str]:
@@ -22,7 +19,7 @@ def without_side_effects(statements: Iterable[str], changes: Sequence[Change], d
     replaced = sorted({table.name for table, before, _ in changes if before is not None})
     incoming = [reference for name in replaced for reference in dictionary.referencing(name)]
     triggers = [one for name in names for one in dictionary.triggers.get(name, ()) if one.firing != "disabled"]
-    if not triggers and all({key.on_delete, key.on_update} <= _ONLY_CHECKS for _, key in incoming):
+    if not triggers and all({key.on_delete, key.on_update} <= ONLY_CHECKS for _, key in incoming):
         yield from statements
         return
     outgoing = [(table, key) for table in map(dictionary.table, names) for key in table.foreign_keys]

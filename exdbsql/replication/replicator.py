@@ -122,7 +122,7 @@ class Replication:
         self._part_prefix = early_data.new_token_prefix(node_id)
         self._builds = BuildService(engine, self.log, self.log.backup_marks)
         self.sql_addresses = SqlAddresses(self._builds)
-        engine.sequence_log = LoggedSequences(engine.sequences, self._ask)
+        engine.sequence_log = LoggedSequences(self._ask)
         engine.sequences.holding = holding
         engine.enter_cluster(node_id, secrets.randbits(32))
         if storage is not None:

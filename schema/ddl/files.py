@@ -17,20 +17,8 @@ from exdbsql.schema.model.dictionary import Dictionary
 _CLIENT_ENCODING: Final = re.compile(rb"(?i)\bSET\s+client_encoding\s*(?:=|TO)\s*'?([\w-]+)")
 
 
-def load_schema(source: str | Path) -> Dictionary:
-    """The dictionary that the DDL in `source` makes.
-
-    `source` is a path (a `Path`, or one line that names a file or ends in ``.sql``) or the DDL itself.
-    Raises what `parse_ddl` and
-    `Dictionary.with_ddl` raise, with `file` and `position` set so that the text of the error begins with
-    ``schema.sql:12:5:``; OperationalError where the file cannot be read.
-    """
-    with schema_text(source) as text:
-        return definitions_in(text, source)
-
-
 def definitions_in(text: str, source: str | Path) -> Dictionary:
-    """As `load_schema`, for the text that `schema_text` gave. The line endings of a file do not affect the result."""
+    """The dictionary of the DDL that `schema_text` gave. The line endings of a file do not affect the result."""
     return _load_text(re.sub(r"\r\n?", "\n", text) if _is_path(source) else text)
 
 

@@ -43,14 +43,8 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
     AlterSequence,
-    AlterTable,
     AlterView,
-    CommentOn,
-    CreateIndex,
     CreateSequence,
-    CreateTable,
-    CreateType,
-    CreateView,
     DdlStatement,
     DropDomain,
     DropIndex,
@@ -60,32 +54,10 @@ from exdbsql.schema.model.ddl_statements import (
     DropView,
     NoEffect,
     SetViewOptions,
-    command_tag,
 )
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.token_reader import TokenReader
-
-__all__ = [
-    "AlterSequence",
-    "AlterTable",
-    "CommentOn",
-    "CreateIndex",
-    "CreateSequence",
-    "CreateTable",
-    "CreateType",
-    "CreateView",
-    "DdlStatement",
-    "DropIndex",
-    "DropSequence",
-    "DropTable",
-    "DropType",
-    "DropView",
-    "command_tag",
-    "is_ddl",
-    "located_ddl",
-    "parse_ddl",
-]
 
 _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
 _DDL_WORDS = frozenset({"CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT", "RENAME"})

@@ -37,16 +37,11 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.script import dictionary_sql
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import (
-    Check,
-    Column,
     CommentKey,
     ForeignKey,
-    IndexColumn,
     IndexDef,
     Sequence,
     Table,
-    TableKind,
-    UniqueKey,
     View,
 )
 from exdbsql.schema.model.triggers import Trigger
@@ -65,24 +60,6 @@ from exdbsql.schema.model.wire import (
     view_to_wire,
 )
 from exdbsql.schema.types.sql_types import SqlType
-
-__all__ = [
-    "Check",
-    "Column",
-    "CommentKey",
-    "Dictionary",
-    "ForeignKey",
-    "IndexColumn",
-    "IndexDef",
-    "Sequence",
-    "Table",
-    "TableKind",
-    "UniqueKey",
-    "View",
-    "dictionary_from_wire",
-    "dictionary_to_wire",
-]
-
 
 _MAPS: Final = ("tables", "indexes", "types", "sequences", "views", "comments", "databases")
 _CODE: Final = ("routines", "triggers")

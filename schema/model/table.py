@@ -103,6 +103,10 @@ class ReferentialAction(Enum):
     SET_DEFAULT = "SET DEFAULT"
 
 
+ONLY_CHECKS: Final = frozenset({ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT})
+"""The actions that change no referencing row."""
+
+
 @dataclass(frozen=True, slots=True)
 class ForeignKey:
     """A FOREIGN KEY constraint.

@@ -11,18 +11,13 @@ import click
 from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.dbapi.connection import Connection
 from exdbsql.shell.commands.registry import Command
+from exdbsql.shell.commands.variables import unquote
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 from exdbsql.shell.execution.copying import copy_with_file, opened_file
 from exdbsql.shell.render.progress import progress_bar
 
 _GROUP = "Files"
-
-
-def _file_name(argument: str) -> str:
-    """A file's name, which may be in single quotes."""
-    is_quoted = len(argument) > 1 and argument[0] == argument[-1] == "'"
-    return argument[1:-1].replace("''", "'") if is_quoted else argument
 
 
 def restrict(context: Context, argument: str) -> None:
@@ -43,14 +38,14 @@ def unrestrict(context: Context, argument: str) -> None:
 
 def set_encoding(context: Context, argument: str) -> Outcome:
     """``\\encoding [NAME]``"""
-    name = _file_name(argument).replace("'", "''")
+    name = unquote(argument).replace("'", "''")
     return executor.run_statement(context, f"SET client_encoding = '{name}'" if name else "SHOW client_encoding")
 
 
 def output_to(context: Context, argument: str) -> None:
     """``\\o [FILE]``"""
     try:
-        context.output.redirect(_file_name(argument) or None)
+        context.output.redirect(unquote(argument) or None)
     except OSError as error:
         raise CommandError(f"cannot write to {argument}: {error.strerror}") from error
 
@@ -60,7 +55,7 @@ def dump(context: Context, argument: str) -> None:
     from exdbsql.shell.execution.dump import write_dump  # loads the engine
 
     with ExitStack() as stack:
-        file = stack.enter_context(opened_file(_file_name(argument), replacing)) if argument else None
+        file = stack.enter_context(opened_file(unquote(argument), replacing)) if argument else None
         progress = stack.enter_context(progress_bar("dump")) if file else lambda done, total: None
         write = file.write if file else lambda data: context.output.write(data.decode())
         warnings = context.link.call(lambda con: write_dump(cast(Connection, con), write, progress), "")
@@ -102,11 +97,11 @@ def commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, ...]
     """The rows of this module; `run_file` runs a script, for ``\\i``."""
 
     def include(context: Context, argument: str) -> Outcome:
-        return run_file(context, _file_name(argument))
+        return run_file(context, unquote(argument))
 
     def include_relative(context: Context, argument: str) -> Outcome:
         folder = Path(context.script.name if context.script else "").parent
-        return run_file(context, argument and str(folder / os.path.expanduser(_file_name(argument))))
+        return run_file(context, argument and str(folder / os.path.expanduser(unquote(argument))))
 
     return (
         Command("i", "FILE", "run a script", _GROUP, include, ("include", "read"), "file"),

@@ -5,8 +5,8 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.api import load_dictionary
 from exdbsql.engine.compat.level_0.rejected_ddl import new_definition
-from exdbsql.schema.ddl.files import load_schema
 from exdbsql.schema.ddl.parser import parse_ddl
 
 
@@ -63,7 +63,7 @@ def test_some_clauses_need_a_column(db, sql):
     ],
 )
 def test_definitions_that_level_0_rejects(sql, feature):
-    assert new_definition(*parse_ddl(sql), load_schema("CREATE TABLE t (a integer);")) == feature
+    assert new_definition(*parse_ddl(sql), load_dictionary("CREATE TABLE t (a integer);")) == feature
 
 
 def test_empty_rows_are_not_taken_for_deletions(db):

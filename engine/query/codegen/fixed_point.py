@@ -41,7 +41,6 @@ class FixedPoint:
     """Generates a whole-table Aggregate that consists of counts, and sums and averages of fixed-scale numerics."""
 
     def __init__(self, aggregates: AggregateCompiler, plan: Aggregate, found: ColumnScan, frame: Frame) -> None:
-        self.aggregates = aggregates
         self.module = aggregates.module
         self.streams = aggregates.streams
         self.plan = plan

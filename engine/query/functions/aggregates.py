@@ -13,6 +13,7 @@ from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library import number_values as numbers
+from exdbsql.engine.query.library.growing_aggregates import REGRESSIONS
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -37,10 +38,6 @@ class AggregateFunction:
     template: str
 
 
-REGRESSIONS: Final = (
-    *("corr", "covar_pop", "covar_samp", "regr_avgx", "regr_avgy", "regr_intercept", "regr_r2", "regr_slope"),
-    *("regr_sxx", "regr_sxy", "regr_syy"),
-)
 BITS: Final = {"bit_and": "&", "bit_or": "|", "bit_xor": "^"}
 ORDERED_SETS: Final = ("percentile_cont", "percentile_disc", "mode")
 GENERAL_AGGREGATES: Final = {

@@ -14,6 +14,7 @@ from exdbsql.engine.query.functions.operator_functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.functions.registry import Module, RoutineKind, Signature
 from exdbsql.engine.query.functions.signatures import Function, Kind
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
+from exdbsql.engine.query.library.growing_aggregates import REGRESSIONS
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import (
@@ -140,7 +141,7 @@ def _aggregates() -> Iterator[Signature]:
         for name in aggregates.BITS:
             if t != OID and (general := aggregates.find_general_aggregate(name, (t,))) is not None:
                 yield _aggregate(name, (t.name,), general.result.name)
-    for name in (*aggregates.REGRESSIONS, "regr_count"):
+    for name in (*REGRESSIONS, "regr_count"):
         if (general := aggregates.find_general_aggregate(name, (DOUBLE, DOUBLE))) is not None:
             yield _aggregate(name, (DOUBLE.name, DOUBLE.name), general.result.name)
     for fraction, t in product((DOUBLE, array_of(DOUBLE)), (DOUBLE, INTERVAL)):

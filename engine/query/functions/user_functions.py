@@ -31,11 +31,6 @@ class UserFunctions:
     functions: dict[str, tuple[Function, ...]] = field(default_factory=dict)
     aggregates: dict[str, UserAggregate] = field(default_factory=dict)
 
-    @property
-    def names(self) -> frozenset[str]:
-        """All registered names. The parser must treat them as ordinary function calls."""
-        return frozenset((*self.functions, *self.aggregates))
-
     def add_function(
         self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool
     ) -> None:

@@ -136,7 +136,7 @@ def _mean_intervals(values: list[Interval], counts: list[int]) -> Iterator[Inter
     return (sums[n] / n for n in yielding(counts))
 
 
-_REGRESSIONS: Final = (
+REGRESSIONS: Final = (
     *("corr", "covar_pop", "covar_samp", "regr_avgx", "regr_avgy", "regr_intercept", "regr_r2", "regr_slope"),
     *("regr_sxx", "regr_sxy", "regr_syy"),
 )
@@ -156,7 +156,7 @@ GROWING: Final[dict[str, Growing]] = {
         "bit_xor": _accumulated(xor),
         "sum_interval": _accumulated(add),
         "avg_interval": _mean_intervals,
-        **{name: _regressions(name) for name in _REGRESSIONS},
+        **{name: _regressions(name) for name in REGRESSIONS},
     }.items()
 }
 """By the aggregate's name, or by the function that computes it where one name has several."""

@@ -350,11 +350,6 @@ def _positive(x: float) -> float:
     return x
 
 
-def shift_count(n: int) -> int:
-    """The distance of a shift of a 32-bit integer: PostgreSQL takes it modulo 32."""
-    return n & 31
-
-
 NAMES: Final[dict[str, object]] = {
     f.__name__: f
     for f in (
@@ -375,7 +370,7 @@ NAMES: Final[dict[str, object]] = {
             numeric_square_root,
             power,
         ),
-        *(exponential, logarithm, logarithm10, shift_count),
+        *(exponential, logarithm, logarithm10),
     )
 }
 NAMES.update({"Decimal": Decimal, "math": math, "NUMERIC_CONTEXT": NUMERIC_CONTEXT, "localcontext": localcontext})

@@ -269,12 +269,10 @@ def null_of(t: SqlType) -> Const:
     return Const(t, True, None)
 
 
-def coerced(
-    context: StatementContext, node: syntax.Node | None, expr: Expr, target: SqlType, mode: str = STRICT
-) -> Expr:
+def coerced(context: StatementContext, node: syntax.Node | None, expr: Expr, target: SqlType) -> Expr:
     """`expr` converted implicitly to `target`; the types are known to allow it."""
     if expr.type is None:
-        return resolved(context, node, expr, target, mode)
+        return resolved(context, node, expr, target, STRICT)
     return convert(expr, target)
 
 

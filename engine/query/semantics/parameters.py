@@ -31,11 +31,6 @@ def converter(slot: Slot) -> Converter | None:
     return t.coerce
 
 
-def adapted(variable: str) -> str:
-    """Python source for the value of a parameter in the form that a converter accepts."""
-    return f"{variable} if type({variable}) in NATIVE_CLASSES else adapt({variable})"
-
-
 def _comparable_number(t: SqlType) -> Converter:
     is_float, is_integer = t.is_float, t.is_integer
 

@@ -6,15 +6,12 @@ its foreign keys reach. A plan that reads the system catalogs depends on the who
 """
 
 from collections.abc import Iterable, Iterator
-from typing import Final
 
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions
 from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import ALL_NAMES, Names
-from exdbsql.schema.model.table import ReferentialAction
-
-ONLY_CHECKS: Final = {ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT}
+from exdbsql.schema.model.table import ONLY_CHECKS
 
 
 class NameStates:

@@ -47,8 +47,9 @@ from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
-from exdbsql.schema.model.dictionary import Dictionary, TableKind
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
+from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.values.adaptation import adapt
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle

@@ -17,7 +17,7 @@ A statement catches up before its tables are known, so also for LOCAL and DISTRI
 detached nodes meet both guarantees without communication.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.commands.configuration.settings import Settings
@@ -32,8 +32,6 @@ from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 if TYPE_CHECKING:
     from exdbsql.session.owner import SessionOwner
-
-NAMES: Final = ("read_consistency", "synchronous_commit")
 
 
 class Consistency:

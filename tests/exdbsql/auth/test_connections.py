@@ -43,7 +43,7 @@ def raw(service):
 def test_sslmode(serve, certificates, mode):
     options = f"sslmode={mode}" + (f"&sslrootcert={certificates.ca}" if "verify" in mode else "")
     with connect(serve(), options=options) as connection:
-        assert connection.session._wire.is_encrypted == (mode != "disable")
+        assert (connection.session._wire._tls is not None) == (mode != "disable")
         text = "é" * 300_000
         assert connection.execute("SELECT current_user, ?", [text]).fetchone() == ("ann", text)
         assert "sesame" not in repr((connection, vars(connection.session)))

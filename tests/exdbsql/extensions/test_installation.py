@@ -5,9 +5,10 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.api import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.ddl.files import canonical, load_schema
+from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.dump_script import DumpScript
 
@@ -48,11 +49,11 @@ def test_errors_name_the_extension(con):
 
 
 def test_a_schema_survives_its_script_and_its_wire_form(con):
-    dictionary = load_schema(SCHEMA)
+    dictionary = load_dictionary(SCHEMA)
     assert dictionary_from_wire(dictionary_to_wire(dictionary)) == dictionary
     assert dictionary_from_wire(dictionary_to_wire(dictionary, for_client=True)) == dictionary
     assert canonical(dictionary).difference(dictionary) == []
-    assert "extension citext" in load_schema("CREATE EXTENSION citext").difference(load_schema(""))[0]
+    assert "extension citext" in load_dictionary("CREATE EXTENSION citext").difference(load_dictionary(""))[0]
     for statement in DumpScript(dictionary, "").before_rows():
         con.execute(statement)
     assert run(con, "SELECT obj_description(oid, 'pg_extension') FROM pg_extension WHERE extname = 'citext'") == [
@@ -61,11 +62,11 @@ def test_a_schema_survives_its_script_and_its_wire_form(con):
     assert run(con, "INSERT INTO t (c) VALUES ('a') RETURNING c = 'A'") == [(True,)]
     assert failure(con, "INSERT INTO t (c) VALUES ('PG_catalog.citext')").sqlstate == "23514"
     with pytest.raises(exdbsql.ProgrammingError, match='type "citext" does not exist'):
-        load_schema("CREATE TABLE t (c citext)")
+        load_dictionary("CREATE TABLE t (c citext)")
 
 
 def test_the_catalogs_qualify_the_members_that_a_schema_file_names():
-    schema = load_schema("CREATE EXTENSION hstore; CREATE VIEW v AS SELECT akeys('a=>1'::hstore) AS k")
+    schema = load_dictionary("CREATE EXTENSION hstore; CREATE VIEW v AS SELECT akeys('a=>1'::hstore) AS k")
     with Database("d", Engine(schema)) as database, closing(database.connect()) as con:
         ((text,),) = run(con, "SET search_path = ''; SELECT pg_get_viewdef('public.v')")
         assert text == " SELECT public.akeys('a=>1'::public.hstore) AS k;"

@@ -4,8 +4,9 @@ import pickle
 
 import pytest
 
-from exdbsql.schema.ddl.parser import CreateType, DropType, parse_ddl
+from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
+from exdbsql.schema.model.ddl_statements import CreateType, DropType
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.sql_types import TEXT, array_of, enum_type

@@ -4,11 +4,16 @@ from pathlib import Path
 
 import pytest
 
-from exdbsql.schema.ddl.files import canonical, load_schema
+from exdbsql.schema.ddl.files import canonical, definitions_in, schema_text
 from exdbsql.schema.errors import DatabaseError, OperationalError, ProgrammingError
 from exdbsql.schema.model.dictionary import dictionary_to_wire
 
 SCHEMA = "-- The shop.\ncreate table customers (id int primary key, name text);\ncreate index on customers (name);\n"
+
+
+def load_schema(source):
+    with schema_text(source) as text:
+        return definitions_in(text, source)
 
 
 @pytest.fixture

@@ -5,23 +5,15 @@ from dataclasses import replace
 from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
+from exdbsql.api import load_dictionary
 from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.ddl.files import load_schema
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import CreateIndex, CreateTable
-from exdbsql.schema.model.dictionary import (
-    Check,
-    Column,
-    Dictionary,
-    IndexColumn,
-    IndexDef,
-    Table,
-    TableKind,
-    UniqueKey,
-)
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import check_expression, default_expression
 from exdbsql.schema.model.printer import create_table_sql
+from exdbsql.schema.model.table import Check, Column, IndexColumn, IndexDef, Table, TableKind, UniqueKey
 from exdbsql.schema.types import sql_types as t
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -152,5 +144,5 @@ def test_the_canonical_form() -> None:
 
 def test_a_table_called_if_reads_back() -> None:
     """Unquoted it would begin IF NOT EXISTS."""
-    dictionary = load_schema('CREATE TABLE "if" (a integer);')
-    assert load_schema(dictionary.to_sql()).digest() == dictionary.digest()
+    dictionary = load_dictionary('CREATE TABLE "if" (a integer);')
+    assert load_dictionary(dictionary.to_sql()).digest() == dictionary.digest()

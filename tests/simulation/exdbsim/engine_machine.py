@@ -28,8 +28,9 @@ from exdbsql.replication.replicator import Replication
 from exdbsql.replication.state_machine import CLOSE, transaction_command
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.dictionary import Dictionary, TableKind
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types import codec
 
 ACCOUNTS, PEOPLE, EACH = 6, 3, 100

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from typing import Final
 
 from exdbsql.engine.query.binder.definitions import generated_columns, selected
 from exdbsql.engine.query.binder.queries.query import QueryBinder
@@ -18,11 +17,9 @@ from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.model import table as model
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.row_types import row_type
-from exdbsql.schema.model.table import ReferentialAction, Table, TableKind, View
+from exdbsql.schema.model.table import ONLY_CHECKS, ReferentialAction, Table, TableKind, View
 from exdbsql.schema.model.triggers import Event
 from exdbsql.schema.syntax.parse import parse_statement
-
-_ONLY_CHECKS: Final = (ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT)
 
 
 def view_as_table(dictionary: Dictionary, view: View) -> Table:
@@ -100,7 +97,7 @@ def _actions(
             action = key.on_delete if cause == "DELETE" else key.on_update
             is_kept = cause == "UPDATE" and columns is not None and set(columns).isdisjoint(key.parent_columns)
             effect: Event = cause if action is ReferentialAction.CASCADE else "UPDATE"
-            if action not in _ONLY_CHECKS and not is_kept and (child.name, effect) not in seen:
+            if action not in ONLY_CHECKS and not is_kept and (child.name, effect) not in seen:
                 seen.add((child.name, effect))
                 todo.append((child.name, effect))
                 yield child, effect
