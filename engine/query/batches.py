@@ -27,15 +27,16 @@ class Batch(NamedTuple):
     Attributes:
         call: its function. The only parameter is an iterable of the original parameter tuples.
         key_of: for UPDATE and DELETE, reads the key of the target row from such a tuple.
+        is_interleaved: whether a subquery or a check of one run can read the rows of another.
     """
 
     call: Callable[[Any, tuple[Any, ...]], int]
     key_of: Callable[[tuple[Any, ...]], Any] | None
-    has_subquery: bool
+    is_interleaved: bool
 
     def equals_separate_runs(self, values: Sequence[tuple[Any, ...]]) -> bool:
         """Whether no run could depend on an earlier one."""
-        return not self.has_subquery and (self.key_of is None or len({*map(self.key_of, values)}) == len(values))
+        return not self.is_interleaved and (self.key_of is None or len({*map(self.key_of, values)}) == len(values))
 
 
 def compile_batch(bound: BoundStatement, width: int, catalog: Catalog) -> Batch | None:
@@ -44,7 +45,7 @@ def compile_batch(bound: BoundStatement, width: int, catalog: Catalog) -> Batch 
     if change is None or bound.tables or change.returning or not has_one_row(change.source):
         return None
     parts = [part for part in walk(as_tuple(change)) if part is not change.source]
-    has_subquery = any(isinstance(part, Plan) for part in parts)
+    is_interleaved = any(isinstance(part, Plan) for part in parts)
     if any(isinstance(part, (ParamList, ParamRows)) for part in parts):
         return None
     given, key_of = ParamRows(_REL, _EXPECTED_ROWS, _EXPECTED_ROWS, width, 0), None
@@ -53,6 +54,7 @@ def compile_batch(bound: BoundStatement, width: int, catalog: Catalog) -> Batch 
         case Insert(conflict=conflict) as insert, Values(rows=(values,), columns=columns):
             if any(isinstance(part, Param) for part in walk(as_tuple(conflict))):
                 return None
+            is_interleaved |= conflict is not None and _checks_other_runs(insert, catalog)
             rewritten = replace(insert, source=Project(given, rewrite(values, _as_column), columns, len(columns)))
         case (Update() | Delete()) as by_key, Scan(access=PointAccess(key=key)) as scan:
             slots = [part.slot for part in key if isinstance(part, Param)]
@@ -64,7 +66,17 @@ def compile_batch(bound: BoundStatement, width: int, catalog: Catalog) -> Batch 
             key_of = itemgetter(*slots)
         case _:
             return None
-    return Batch(compile_statement(replace(bound, change=rewritten, is_batch=True), catalog).call, key_of, has_subquery)
+    return Batch(
+        compile_statement(replace(bound, change=rewritten, is_batch=True), catalog).call, key_of, is_interleaved
+    )
+
+
+def _checks_other_runs(insert: Insert, catalog: Catalog) -> bool:
+    """Whether a later run of an upsert could hide a violation: it adds a referenced row or updates a checked column."""
+    name = insert.row.table.name
+    if any(table.name == name for table, _ in catalog.dictionary.referencing(name)):
+        return True
+    return queues_events(insert, catalog) or bool(final_checks(insert, catalog, only_updates=True))
 
 
 def _as_column(expr: Expr) -> Expr | None:

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_column
 from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
+from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import CteScan, Plan, PointAccess, Scan, Values, walk
 from exdbsql.engine.query.ir.statements import (
@@ -60,8 +61,13 @@ def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
         return bound.has_triggers or any(called_routines(evaluated_parts(bound)))
     if not catalog.dictionary.routines:
         return False
-    returned = as_tuple(tuple(change.returning for change in bound.changes))  # Any routine may call a volatile one.
-    return calls_volatile(evaluated_parts(bound)) or any(called_routines(returned))
+    # Any routine may call a volatile one. That matters once a row is written, or was read in order to be replaced.
+    if all(isinstance(change, Insert) and change.conflict is None for change in bound.changes):
+        exposed = as_tuple(tuple(change.returning for change in bound.changes))
+    else:
+        firings = (change.row.firing for change in bound.changes)
+        exposed = evaluated_parts(bound), tuple(when for one in firings if one for _, when in one.own.triggers)
+    return calls_volatile(evaluated_parts(bound)) or any(called_routines(exposed))
 
 
 def reads_after_writes(bound: BoundStatement) -> bool:
@@ -69,8 +75,9 @@ def reads_after_writes(bound: BoundStatement) -> bool:
     match bound.change:
         case _ if bound.change is None or len(bound.changes) > 1:
             return True
-        case Insert(conflict=conflict, returning=returning) if conflict is not None:
-            return reads_tables((conflict, returning))
+        case Insert(conflict=conflict, returning=returning, source=source) if conflict is not None:
+            later = as_tuple((conflict, returning))  # With sequence calls in these, the source is read row by row.
+            return reads_tables(later) or (uses_sequences(later) and reads_tables((source,)))
         case Merge(whens=whens):
             return reads_tables(whens)
     return False

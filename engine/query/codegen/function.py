@@ -16,7 +16,7 @@ from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.statements import BoundStatement
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, locks_rows
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.engine.txn.statement_start import with_statement_start
 from exdbsql.schema.base.decimal_context import NumericContext
@@ -39,8 +39,10 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     module = Module(database, folds=True, defers=True)
     module.pipelined.analyse(bound)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
-    calls_volatile = any(routine.volatility == "volatile" for routine in routines)
-    if calls_volatile or bound.reads_statement_start:
+    # Any routine may call a volatile one, and so move the snapshot under a statement that writes or locks.
+    acts = bool(routines and (bound.changes or locks_rows(evaluated_parts(bound))))
+    needs_start = acts or any(routine.volatility == "volatile" for routine in routines)
+    if needs_start or bound.reads_statement_start:
         use_statement_reads(module, bound)
     rows = RowsCompiler(module)
     if bound.changes:
@@ -49,7 +51,7 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
         assert bound.query is not None
         result = rows.rows(bound.query, module.root)
     compiled = _compiled(module, result)
-    if module.reader != "txn" or bound.has_triggers or (routines and (bound.changes or calls_volatile)):
+    if module.reader != "txn" or bound.has_triggers or needs_start:
         return CompiledFunction(compiled.length, compiled.listing, with_statement_start(compiled.call))
     return compiled
 
