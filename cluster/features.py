@@ -28,7 +28,7 @@ LEVEL_3_DDL: Final = 3
 """Definitions that a node of level 2 cannot read or applies differently."""
 
 ENTRY_INDEX_KEYS: Final = 3
-"""Entries that carry the computed index keys of their rows, and snapshots with the recent ones."""
+"""Entries that carry the computed index keys and former primary keys of rows, and snapshots with recent index keys."""
 
 LOCK_EPOCHS: Final = 3
 """Commits that name the epoch of their locks, and the entries that end epochs."""

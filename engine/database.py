@@ -17,6 +17,7 @@ from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.index_keys import CostlyKeys
+from exdbsql.engine.txn.moved_rows import with_guessed_origins
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.serializable import (
@@ -100,7 +101,7 @@ class Database(EngineState):
                 version == transaction.snapshot
                 and transaction.is_plain
                 and transaction.has_one_snapshot
-                and not (self.code.has_deferrable or self.in_cluster)
+                and not (self.code.has_deferrable or self.in_cluster or transaction.origins)
                 and (self.memory_limit is None or self.memory_used + transaction.bytes_bound <= self.memory_ceiling)
             )
             for store in by_table:
@@ -266,6 +267,8 @@ class Database(EngineState):
         changes: Changes = []
         if outcome is None:
             changes = proven or resolve(self, write_set)
+            if not self.certification.claims.are_required and self.snapshots.holders:  # below feature level 3
+                changes = [(store, with_guessed_origins(store, writes)) for store, writes in changes]
             self.certification.remember(position, origin_node, changes)
             if prepared is not None and prepared.is_open and prepared.local_changes:
                 changes = changes + [change for change in prepared.local_changes if not change[0].dropped]

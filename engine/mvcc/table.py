@@ -107,6 +107,7 @@ class TableStore(Shortcuts, Storage):
         _journals: record the changes for builds (:mod:`exdbsql.engine.mvcc.journal`).
         reserved: what prepared commits have reserved.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
+        moves: the recent commits that have changed primary keys, each with its version and the new key of each old one.
         _deep: keys whose chains want thinning.
         distributed: DISTRIBUTED tables: dots and vector (:mod:`exdbsql.engine.replication.distributed`); else None.
     """
@@ -137,6 +138,7 @@ class TableStore(Shortcuts, Storage):
         "indexes",
         "key_of",
         "kind",
+        "moves",
         "name",
         "newest",
         "primary",
@@ -178,6 +180,7 @@ class TableStore(Shortcuts, Storage):
         self._deep: list[Key] = []
         self.row_functions: Any = None
         self.retired: list[weakref.ref[Index]] = []
+        self.moves: list[tuple[int, dict[Key, Key | None]]] = []
         self.touched: dict[Key, tuple[int, int]] = {}
         self.reserved = Reservations()
         self.exclusions: tuple[ExclusionIndex, ...] = ()
@@ -511,7 +514,7 @@ class TableStore(Shortcuts, Storage):
             if floor > self._swept_floor and self._credit >= len(self._chains):
                 self._sweep(floor)
             return False
-        self._chains = {}
+        self._chains, self.moves = {}, []
         self._credit = 0
         if self._has_gone:
             for index in self.secondary_indexes() if self.retired else self.indexes.values():
@@ -527,6 +530,7 @@ class TableStore(Shortcuts, Storage):
             if shorter is not None:
                 kept[key] = shorter if shorter[3] < chain[3] else chain
         self._chains = kept
+        self.moves = [commit for commit in self.moves if commit[0] > floor]
         for index in self.secondary_indexes():
             index.forget_gone(floor)
         self._swept_floor = floor

@@ -16,6 +16,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Waivers
 from exdbsql.engine.txn.index_keys import CostlyKeys
+from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.rebuilds import RowChange, moved_writes
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -210,10 +211,18 @@ def changes_of(transaction: Transaction) -> Changes:
     for store in by_table:
         writes = by_table[store].writes
         if writes:
-            written.append((store, writes))
+            written.append((store, _with_origins(transaction, store, writes) if transaction.origins else writes))
     if transaction.catalog is None and transaction.temporary is None:
         return written
     return _in_remaining_tables(written, transaction)
+
+
+def _with_origins(transaction: Transaction, store: TableStore, writes: dict[Key, Row | None]) -> dict[Key, Row | None]:
+    database = transaction._database
+    if database.in_cluster and store.kind is REPLICATED and not database.sends_keys:  # below feature level 3
+        return writes
+    origins = {key: origin for key, origin in transaction.origins.get(store, {}).items() if key != origin}
+    return MovingWrites(writes, origins) if origins else writes
 
 
 def _in_remaining_tables(written: Changes, transaction: Transaction) -> Changes:

@@ -21,10 +21,10 @@ class RowLocker(Protocol):
     """The row locks of a session.
 
     Attributes:
-        selected: the rows that the running statement has selected for locking, and their lock modes.
+        selected: the rows that the running statement has selected for locking, with their lock mode and snapshot.
     """
 
-    selected: list[tuple[TableStore, Sequence[Key], int]]
+    selected: list[tuple[TableStore, Sequence[Key], int, int]]
 
     @property
     def ordered(self) -> "OrderedSource | None":

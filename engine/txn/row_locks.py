@@ -5,7 +5,6 @@ goes on with the newest version. The higher isolation levels fail with 40001.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from functools import partial
 from itertools import islice
 from typing import Any, Final, TypeVar
 
@@ -13,7 +12,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.lock_needs import rows_of
-from exdbsql.engine.txn.moved_rows import MovedRows
+from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import KEY_SHARE, PROBE
@@ -75,37 +74,40 @@ def lock_found(
     mode: int,
     snapshot: int,
     recheck: Recheck,
-    may_move: bool,
 ) -> list[T]:
     """Lock the target rows of a change, and return the items that still qualify.
 
     Args:
         items: each has a target row and the rows that are joined to it.
         keys: that of each target row, or None if MERGE has found no row.
-        may_move: whether a row can still qualify with another primary key.
     """
-    changed = lock_rows(txn, store, [key for key in keys if key is not None] if None in keys else keys, mode, snapshot)
-    if not changed:
+    found = [key for key in keys if key is not None] if None in keys else keys
+    if not ((changed := lock_rows(txn, store, found, mode, snapshot)) or store.moves):
         return items
-    moved = MovedRows(txn, store, snapshot, {*keys}.__contains__) if may_move else None
-    kept = []
-    for item, key in zip(yielding(items), keys, strict=True):
-        if key not in changed:
-            kept.append(item)
-            continue
-        newest = recheck(item, key, changed[key])
-        is_lost = moved is not None and (changed[key] is None or (newest is None and moved.is_elsewhere(key)))
-        if moved is not None and is_lost and (successor := moved.take(key, partial(_matches, recheck, item))):
-            key, row = successor
-            newest = recheck(item, key, lock_rows(txn, store, [key], mode, snapshot).get(key, row))
-        if newest is not None:
-            kept.append(newest)
-    return kept
+    newest = follow_moves(txn, store, found, changed, mode, snapshot)
+    pairs = zip(yielding(items), keys, strict=True)
+    return [new for item, key in pairs if (new := recheck(item, *newest[key]) if key in newest else item) is not None]
 
 
-def _matches(recheck: Recheck, item: Any, key: Key, row: Row) -> bool:
-    """Whether an item qualifies with a row, and not merely as it does without one."""
-    return (found := recheck(item, key, row)) is not None and found != recheck(item, key, None)
+def follow_moves(
+    txn: Transaction,
+    store: TableStore,
+    keys: Collection[Key],
+    changed: Mapping[Key, Row | None],
+    mode: int,
+    snapshot: int,
+) -> dict[Key, tuple[Key, Row | None]]:
+    """After `lock_rows`, lock the rows that have new primary keys. Return the key and version of each changed row."""
+    newest = {key: (key, row) for key, row in changed.items()}
+    locked: dict[Key, Key | None] = {}
+    while store.moves and (moved := moved_keys(store, keys, snapshot)) != locked:  # A row can move again during a wait.
+        if txn.isolation != READ_COMMITTED:
+            raise constraints.write_conflict(store, next(iter(moved)), None)
+        _await_publication(txn)
+        rows = lock_rows(txn, store, [key for key in moved.values() if key is not None], mode, snapshot)
+        newest |= {old: (key, None if key is None else rows.get(key, store.newest(key))) for old, key in moved.items()}
+        locked = moved
+    return newest
 
 
 def in_batches(lock: Callable[[list[T]], list[T]], items: Iterable[T], grows: bool) -> Iterator[T]:
@@ -125,7 +127,12 @@ def catch_up(txn: Transaction) -> bool:
     """Under READ COMMITTED, take the newest snapshot after a wait. Return whether the snapshot has moved."""
     snapshot = txn.snapshot
     if txn.isolation == READ_COMMITTED:
-        with txn._database.commit_lock:  # A commit changes its tables before it publishes their version.
-            pass
+        _await_publication(txn)
         txn.refresh()
     return txn.snapshot != snapshot
+
+
+def _await_publication(txn: Transaction) -> None:
+    """A commit changes its tables row by row, and then publishes their version."""
+    with txn._database.commit_lock:
+        pass

@@ -25,6 +25,7 @@ from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.interruption import finish_publication
+from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction
@@ -69,7 +70,7 @@ class EngineState:
         memory_used: estimated row bytes, counted only if there is a limit.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
-        sends_keys: whether the cluster's feature level lets entries carry the keys of functional indexes.
+        sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.
         rehearsals: the builds that wait for their commits, by key.
         recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
@@ -211,6 +212,8 @@ class EngineState:
             if self.redo is not None and not is_written:
                 is_written = self.redo.rows(changes, position, dots, merges)
             for store, writes in changes:
+                if type(writes) is MovingWrites:
+                    writes.record(store, version)
                 apply = store.apply
                 if growth := apply(store, version, writes):
                     self.memory_used += growth

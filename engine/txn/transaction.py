@@ -29,6 +29,7 @@ from exdbsql.engine.txn.catalogs import (
 from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.journal import Journal
+from exdbsql.engine.txn.moved_rows import Origins
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.row_rules import row_rules
@@ -92,6 +93,7 @@ class Transaction(Reads):
         locker: the locks of its session. A transaction without a session lacks the attribute.
         journal: undoes its changes. It is None until a savepoint or a statement needs a position in it.
         newer_rows: the versions of locked rows that it has read although they are newer than the snapshot, or None.
+        origins: by table, where the rows with changed primary keys come from.
         log: under optimistic READ COMMITTED, the statements that a conflict would run again.
         emptied: the tables that TRUNCATE has emptied, or whose rows have all got new keys.
         waivers: the values of foreign keys that its statements have not checked, or None.
@@ -123,6 +125,7 @@ class Transaction(Reads):
     began_during_ddl = keeps_versions = shares_snapshot = False
     emptied: frozenset[TableStore] = frozenset()
     read_at: Mapping[int, int] = MappingProxyType({})
+    origins: Mapping[TableStore, Origins] = MappingProxyType({})
     has_unlisted_reads = True
     first_snapshot = 0
     waivers: list[Waiver] | None = None
@@ -191,6 +194,17 @@ class Transaction(Reads):
             raise OperationalError(
                 f"cannot change table {store.name} in a read-only transaction", sqlstate=READ_ONLY_SQL_TRANSACTION
             )
+
+    def replace_origins(self, store: TableStore, new: Origins) -> list[Key | None]:
+        """Set the origins of some keys, and return their previous ones."""
+        if store not in self.origins:
+            self.origins = {**self.origins, store: {}}
+        origins = self.origins[store]
+        previous = {key: origins.get(key, key) for key in new}
+        if self.journal is not None:
+            self.journal.append((origins.update, previous))
+        origins.update(new)
+        return [*previous.values()]
 
     def note_newer(self, store: TableStore, key: Key, row: Row | None) -> None:
         """Record that the statement goes on with the newest version of a locked row."""

@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Waivers
 from exdbsql.engine.txn.index_keys import IndexKeys
+from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.serialized_read_set import SerializedReads, reads_from_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack
@@ -42,10 +43,13 @@ class TableWrites:
         self.rows = rows
 
     def to_wire(self) -> list[Any]:
-        """Table, shape, the row keys, the row of each, and any index keys."""
+        """Table, shape, the row keys, the row of each, and any index keys and origins."""
         rows = self.rows
         wire = [self.table_id, self.shape, list(rows), list(rows.values())]
-        return wire if self.keys is None else [*wire, self.keys.to_bytes()]
+        index_keys = None if self.keys is None else self.keys.to_bytes()
+        if type(rows) is MovingWrites:
+            return [*wire, index_keys, list(rows.origins), list(rows.origins.values())]
+        return wire if index_keys is None else [*wire, index_keys]
 
 
 class WriteSet:
@@ -83,10 +87,12 @@ class WriteSet:
             for table in unpacked[1]:
                 if not isinstance(table, tuple):
                     raise TypeError(f"expected an array, not {table!r:.40}")
-                index_keys = IndexKeys.from_bytes(table[4]) if len(table) == 5 else None
-                table_id, shape, keys, rows = table if index_keys is None else table[:4]
+                table_id, shape, keys, rows, *rest = table
+                index_keys = IndexKeys.from_bytes(rest[0]) if rest and rest[0] is not None else None
                 store = stores.get(table_id)
                 writes = rows_by_key(keys, rows, store if store is not None and store.shape == shape else None)
+                if len(rest) > 1:
+                    writes = MovingWrites(writes, dict(zip(*rest[1:], strict=True)))
                 tables.append(TableWrites(int(table_id), str(shape), writes, index_keys))
             if len(unpacked) == 2:
                 return WriteSet(int(unpacked[0]), tuple(tables))

@@ -25,6 +25,7 @@ from exdbsql.cluster.state_machine import Part
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.moved_rows import with_origins_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, key_from_wire, rows_by_key
 from exdbsql.schema import sqlstate as states
@@ -145,7 +146,7 @@ class _Sent:
                 known = sent.all()
                 new = {key: row for key, row in writes.rows.items() if key not in known or known[key] is not row}
                 gone = [key for key in known if key not in writes.rows]
-            rest.append(TableWrites(writes.table_id, writes.shape, new, writes.keys))
+            rest.append(TableWrites(writes.table_id, writes.shape, with_origins_of(writes.rows, new), writes.keys))
             taken_back.append([writes.table_id, gone])
         left = WriteSet(write_set.snapshot_position, tuple(rest), write_set.read_set, write_set.waivers).to_bytes()
         self.whole, self.rest = write_set, (taken_back, left)
@@ -325,7 +326,7 @@ def put_together(parts: list[bytes], taken_back: list[Any], rest: WriteSet) -> W
     for writes in rest.tables:
         rows = tables.pop(writes.table_id, {})
         rows.update(writes.rows)
-        whole.append(TableWrites(writes.table_id, writes.shape, rows, writes.keys))
+        whole.append(TableWrites(writes.table_id, writes.shape, with_origins_of(writes.rows, rows), writes.keys))
     return WriteSet(rest.snapshot_position, tuple(whole), rest.read_set, rest.waivers)
 
 

@@ -9,7 +9,7 @@ from exdbsql.engine.query.codegen.module import Frame, indented, nested_loops
 from exdbsql.engine.query.codegen.recheck import recheck
 from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.streams import StreamCompiler
-from exdbsql.engine.query.ir.plan import PointAccess, Scan, walk
+from exdbsql.engine.query.ir.plan import Scan, walk
 from exdbsql.engine.query.ir.statements import Delete, Merge, Update, as_tuple
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.schema.base.lock_modes import REPLACED, UPDATED
@@ -70,11 +70,10 @@ class TargetRows:
         module, change, key = self._module, self._change, self.key
         if isinstance(change, Merge):
             key = f"None if {self._streams.expressions(self._frame).value(change.key[0])} is None else {key}"
-        is_by_key = isinstance(scan.access, PointAccess)
         keys = f"found and [{key}]" if has_one_row(change.source) else f"[{key} for {self._item} in found]"
         call = (
             f"lock_found(txn, {module.store(scan.table)}, found, {keys}, "
-            f"{self._mode(scan)}, {module.reader}.snapshot, recheck, {not is_by_key})"
+            f"{self._mode(scan)}, {module.reader}.snapshot, recheck)"
         )
         if not has_one_row(change.source) and (self._on_demand or calls_volatile(as_tuple(change))):
             call = f"in_batches(lambda found: {call}, found, {not self._on_demand})"

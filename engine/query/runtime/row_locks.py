@@ -16,9 +16,10 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.query.ir.plan import RowLock
-from exdbsql.engine.txn.moved_rows import MovedRows
+from exdbsql.engine.txn.constraints import write_conflict
+from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.row_locker import RowLocker
-from exdbsql.engine.txn.row_locks import lock_rows
+from exdbsql.engine.txn.row_locks import changed_rows, follow_moves, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
@@ -79,30 +80,20 @@ class QueryLocks:
 
     def __init__(self, txn: Transaction, reader: Transaction, tables: Sequence[LockedTable]) -> None:
         self._txn, self._reader, self._tables, self._snapshot = txn, reader, tables, reader.snapshot
-        self._deleted: list[Row] = []
-        self._moved: dict[int, MovedRows] = {}
-        self._successors: dict[tuple[int, Key], Row | None] = {}
 
     def rows(self, source: Iterable[Row], width: int, wanted: Callable[[int], int | None]) -> Iterator[Row]:
         """The rows that are locked and still qualify, cut to `width`.
 
         `wanted` takes the number of rows so far, and returns how many more are certain to be read, or None for all.
-        A row with a new primary key comes last unless all are read, because it may really be an unrelated new row.
         """
-        rest, count, is_last_pass = iter(source), 0, False
-        while True:
-            size = wanted(count)
-            if batch := list(islice(rest, size)):
-                if self._txn.given_values.locker is not None:
-                    batch = self._locked(batch, follows_moves=is_last_pass or size is None)
-                count += len(batch)
-                yield from [row[:width] for row in batch]
-            elif self._deleted:
-                rest, self._deleted, is_last_pass = iter(self._deleted), [], True
-            else:
-                return
+        rest, count = iter(source), 0
+        while batch := list(islice(rest, wanted(count))):
+            if self._txn.given_values.locker is not None:
+                batch = self._locked(batch)
+            count += len(batch)
+            yield from [row[:width] for row in batch]
 
-    def _locked(self, rows: list[Row], *, follows_moves: bool) -> list[Row]:
+    def _locked(self, rows: list[Row]) -> list[Row]:
         """Lock the rows of all tables before the recheck, because one commit may have changed both sides of a join."""
         txn, newer = self._txn, dict[int, dict[int, Row]]()
         for table in self._tables:
@@ -112,10 +103,11 @@ class QueryLocks:
             if table.clause.option and rows:
                 rows = self._claimed(rows, table, mode)
             keys = list(map(table.key, rows))
-            if txn.takes_locks and (changed := lock_rows(txn, store, keys, mode, self._snapshot)):
-                rows = list(self._surviving(rows, table, changed, newer, follows_moves))
-                keys = [key for key in keys if changed.get(key, ()) is not None]
-            txn.locker.selected.append((store, keys, mode))
+            if txn.takes_locks and ((changed := lock_rows(txn, store, keys, mode, self._snapshot)) or store.moves):
+                newest = follow_moves(txn, store, keys, changed, mode, self._snapshot)
+                rows = list(_surviving(rows, table, newest, newer))
+                keys = [newest[key][0] if key in newest else key for key in map(table.key, rows)]
+            txn.locker.selected.append((store, keys, mode, self._snapshot))
         if not newer:
             return rows
         return [
@@ -131,8 +123,11 @@ class QueryLocks:
 
     def _claimed(self, rows: list[Row], table: LockedTable, mode: int) -> list[Row]:
         """The rows that can be locked without a wait."""
-        if self._txn.locker.claim(self._txn, table.store, list(map(table.key, rows)), mode):
-            return rows
+        txn, store, keys = self._txn, table.store, list(map(table.key, rows))
+        if txn.locker.claim(txn, store, keys, mode):
+            moved = moved_keys(store, keys, self._snapshot).values() if store.moves else ()
+            if not moved or txn.locker.claim(txn, store, [key for key in moved if key is not None], mode):
+                return rows
         if not table.clause.skips:
             raise OperationalError(
                 f'could not obtain lock on row in relation "{table.store.name}"',
@@ -142,39 +137,17 @@ class QueryLocks:
         half = len(rows) // 2
         return self._claimed(rows[:half], table, mode) + self._claimed(rows[half:], table, mode) if half else []
 
-    def _surviving(
-        self,
-        rows: list[Row],
-        table: LockedTable,
-        changed: Mapping[Key, Row | None],
-        newer: dict[int, dict[int, Row]],
-        follows_moves: bool,
-    ) -> Iterator[Row]:
-        """The result rows whose table row still exists. Its newest version is added to `newer`, by their identity."""
-        store, may_move = table.store, follows_moves and not table.clause.option
-        for row in rows:
-            if (key := table.key(row)) in changed:
-                versions = newer.setdefault(id(row), {})
-                version = self._successor(row, table, versions) if changed[key] is None and may_move else changed[key]
-                if version is None:
-                    if not (follows_moves or table.clause.option):
-                        self._deleted.append(row)
-                    continue
-                versions[table.clause.rel] = version if store.key_of else (*version, key)
-            yield row
 
-    def _successor(self, row: Row, table: LockedTable, versions: dict[int, Row]) -> Row | None:
-        """Lock the row that takes the place of a deleted one. Several result rows may share it."""
-        txn, store, rel, deleted = self._txn, table.store, table.clause.rel, table.key(row)
-        if rel not in self._moved:
-            self._moved[rel] = MovedRows(txn, store, self._snapshot, lambda key: bool(store.get(key, self._snapshot)))
-        if (rel, deleted) not in self._successors and (
-            found := self._moved[rel].take(deleted, lambda _, version: recomputed(row, versions | {rel: version}))
-        ):
-            (key, version), mode = found, ROW_STRENGTHS[table.clause.strength]
-            txn.locker.selected.append((store, [key], mode))
-            self._successors[rel, deleted] = lock_rows(txn, store, [key], mode, self._snapshot).get(key, version)
-        return self._successors.get((rel, deleted))
+def _surviving(
+    rows: list[Row], table: LockedTable, newest: Mapping[Key, tuple[Key, Row | None]], newer: dict[int, dict[int, Row]]
+) -> Iterator[Row]:
+    """The result rows whose table row still exists. Its newest version is added to `newer`, by their identity."""
+    for row in rows:
+        if (key := table.key(row)) in newest:
+            if (version := newest[key][1]) is None:
+                continue
+            newer.setdefault(id(row), {})[table.clause.rel] = version if table.store.key_of else (*version, key)
+        yield row
 
 
 def with_row_locks(call: Run) -> Run:
@@ -197,13 +170,15 @@ def with_row_locks(call: Run) -> Run:
 
 
 def _mark_selected(transaction: Transaction, locker: RowLocker) -> None:
-    for store, selected, mode in locker.selected:
+    for store, selected, mode, snapshot in locker.selected:
         overlay = transaction.by_table.get(store)
         keys = selected if overlay is None else [key for key in selected if key not in overlay.writes]
         if not keys or store.definition.is_temporary:
             continue
         if transaction.takes_locks:
             locker.share(transaction, store, () if mode == KEY_SHARE else keys)
+        elif snapshot != transaction.snapshot and (changed := changed_rows(transaction, store, keys, mode, snapshot)):
+            raise write_conflict(store, next(iter(changed)), None)  # A routine has moved the snapshot past the change.
         elif mode & (KEY_SHARE | SHARED):
             locker.share(transaction, store, keys)
         else:

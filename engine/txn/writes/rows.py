@@ -39,6 +39,8 @@ Changed = dict[Key, Row | None]
 
 def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Changed:
     """Write new rows. `check_keys` must follow. Raises 23505 if a primary key is taken."""
+    if txn.newer_rows:
+        catch_up(txn)
     if len(rows) >= BULK and store.sharing.is_wanted(rows):
         rows = store.sharing.many(rows)
     key_of, is_taken = store.key_of, False

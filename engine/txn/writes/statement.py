@@ -68,7 +68,7 @@ class Statement:
         self._transitions: dict[tuple[str, Event], Transition] = {}
         self._queue: list[Events] = []
         self._unchecked: dict[TableStore, Changed] = {}
-        self._unplaced: list[tuple[TableStore, list[Row]]] = []
+        self._unplaced: list[tuple[TableStore, list[Row], list[Key | None]]] = []
         self._changed: set[tuple[TableStore, Key]] | None = set() if len(names) > 1 else None
 
     def __enter__(self) -> Self:
@@ -206,16 +206,17 @@ class Statement:
             removed = [keys[at] for at in moved] or keys  # MERGE or UPDATE may have taken only the weaker lock.
             txn.locker.lock_soon([(rows_of(store), removed, REPLACED)], lambda: None)
         if moved:
-            self._unplaced.append((store, [row for at in moved if (row := rows[at]) is not None]))
+            origins = txn.replace_origins(store, {keys[at]: None for at in moved})
+            self._unplaced.append((store, [row for at in moved if (row := rows[at]) is not None], origins))
             if not any(txn.get_each(store, [new_keys[at] for at in moved])):  # Otherwise a later row may free the key.
                 self._place(*self._unplaced.pop())
         self._queue_rows(triggers, store, zip(new_keys, olds.values(), rows, repeat(None)))
 
-    def _place(self, store: TableStore, rows: list[Row]) -> None:
+    def _place(self, store: TableStore, rows: list[Row], origins: list[Key | None]) -> None:
         """Write updated rows under their new primary keys."""
-        if self.txn.newer_rows:
-            catch_up(self.txn)
-        self._unchecked.setdefault(store, {}).update(insert_rows(self.txn, store, rows))
+        keys = insert_rows(self.txn, store, rows)
+        self.txn.replace_origins(store, dict(zip(keys, origins, strict=True)))
+        self._unchecked.setdefault(store, {}).update(keys)
 
     def _queue_rows(self, triggers: EventTriggers, store: TableStore, events: Iterable[RowEvent]) -> None:
         transition, last = self._transitions.get(triggers.key, _NO_TRANSITION), self._open

@@ -82,7 +82,7 @@ class SessionLocks(StatementLocks):
         self.checks_commit = False
         self.ordered: OrderedSequences | None = None
         self.guarded = manager.may_guard
-        self.selected: list[tuple[TableStore, Sequence[Key], int]] = []
+        self.selected: list[tuple[TableStore, Sequence[Key], int, int]] = []
         self._shared: dict[tuple[TableStore, Key], Row | None] = {}
         self.losses: Losses | None = None
         self._has_lost = False

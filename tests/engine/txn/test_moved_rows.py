@@ -1,25 +1,49 @@
-"""The search for rows whose primary keys have changed does a bounded amount of work."""
+"""A table remembers the new primary keys of its rows for older snapshots."""
+
+import pytest
 
 import exdbsql
 from exdbsql.engine.database import Database
-from exdbsql.engine.txn import moved_rows
+from exdbsql.engine.query.prepare import Planner
+from exdbsql.engine.txn.moved_rows import moved_keys
+from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.replication.early_data import put_together
+from exdbsql.schema.types import codec
 
 
-def test_many_moved_rows_are_found_without_testing_all_pairs(monkeypatch):
-    monkeypatch.setattr(moved_rows, "_MOST_TESTS", 50)
-    database = Database(exdbsql.load_dictionary("CREATE TABLE t (id integer PRIMARY KEY, n integer)"))
-    store, keys, tested = database.table("t"), range(200), []
+def changed(database, text):
+    transaction, bound = database.begin(), Planner(database).prepare(text)
+    bound.statement.run(transaction, bound.bind(()))
+    return transaction
 
-    def commit(rows):
-        writer = database.begin()
-        writer.write(store, rows)
-        writer.commit()
 
-    commit({key: (key, key) for key in keys})
+@pytest.fixture
+def database():
+    made = Database(exdbsql.load_dictionary("CREATE TABLE t (id integer PRIMARY KEY)"))
+    changed(made, "INSERT INTO t VALUES (1), (2), (3)").commit()
+    return made
+
+
+def test_moves_are_kept_until_the_last_older_snapshot_ends(database):
+    store, waiter = database.table("t"), database.begin()
+    changed(database, "UPDATE t SET id = id + 1").commit()
+    changed(database, "UPDATE t SET id = 9 WHERE id = 2").commit()
+    assert moved_keys(store, [1, 2, 3], waiter.snapshot) == {1: 9, 2: 3, 3: 4}
+    waiter.rollback()
+    assert store.moves == []
+
+
+def test_an_entry_below_level_3_has_the_released_form_and_its_moves_are_guessed(database):
+    database.in_cluster, waiter = True, database.begin()
+    entry = database.prepare_commit(changed(database, "UPDATE t SET id = 10 - id WHERE id < 3")).to_bytes()
+    assert [len(table) for table in codec.unpack(entry)[1]] == [4]
+    assert database.apply_write_set(1, 2, WriteSet.from_bytes(entry), None) is None
+    assert moved_keys(database.table("t"), [1, 2, 3], waiter.snapshot) == {1: 9, 2: 8}
+
+
+def test_a_commit_in_parts_keeps_its_moves(database):
+    database.in_cluster = database.sends_keys = True
     waiter = database.begin()
-    commit(dict.fromkeys(keys) | {key + 1000: (key + 1000, key) for key in keys})
-    moved = moved_rows.MovedRows(waiter, store, waiter.snapshot, lambda key: False)
-    for key in reversed(keys):
-        found = moved.take(key, lambda _, row, key=key: tested.append(row) or row[1] == key)
-        assert found == (key + 1000, (key + 1000, key))
-    assert len(tested) <= 50 + 2 * len(keys)
+    entry = database.prepare_commit(changed(database, "UPDATE t SET id = 4 - id")).to_bytes()
+    assert database.apply_write_set(1, 2, put_together([], [], WriteSet.from_bytes(entry)), None) is None
+    assert moved_keys(database.table("t"), [1, 2, 3], waiter.snapshot) == {1: 3, 3: 1}
