@@ -6,7 +6,8 @@ import pytest
 
 import exdbsql
 
-ROUTINES = """
+SCHEMA = """
+CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE); CREATE TABLE log (n bigint); CREATE SEQUENCE s;
 CREATE FUNCTION moving(a int) RETURNS int LANGUAGE plpgsql AS $$
 BEGIN PERFORM meanwhile(); INSERT INTO log SELECT count(*) FROM t; RETURN a; END $$;
 CREATE FUNCTION hiding(a int) RETURNS int LANGUAGE plpgsql STABLE AS $$ BEGIN RETURN moving(a); END $$;
@@ -27,10 +28,9 @@ def con(tmp_path):
                 pool.submit(other.execute, pending.pop()).result()
 
     own.create_function("meanwhile", [], "integer", meanwhile)
-    own.executescript(f"""
-        CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE); CREATE TABLE log (n bigint); CREATE SEQUENCE s;
-        INSERT INTO t VALUES (1, 10), (2, 20); {ROUTINES} SET default_transaction_isolation = 'read committed';
-    """)
+    own.execute(SCHEMA)
+    own.execute("INSERT INTO t VALUES (1, 10), (2, 20)")
+    own.execute("SET default_transaction_isolation = 'read committed'")
     yield own
     own.close()
     other.close()
