@@ -7,7 +7,9 @@ import pytest
 import exdbsql
 
 SCHEMA = """
-CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE); CREATE TABLE log (n bigint); CREATE SEQUENCE s;
+CREATE TABLE t (id int PRIMARY KEY, v int UNIQUE);
+CREATE TABLE log (n bigint);
+CREATE SEQUENCE s;
 CREATE FUNCTION moving(a int) RETURNS int LANGUAGE plpgsql AS $$
 BEGIN PERFORM meanwhile(); INSERT INTO log SELECT count(*) FROM t; RETURN a; END $$;
 CREATE FUNCTION hiding(a int) RETURNS int LANGUAGE plpgsql STABLE AS $$ BEGIN RETURN moving(a); END $$;
@@ -28,7 +30,8 @@ def con(tmp_path):
                 pool.submit(other.execute, pending.pop()).result()
 
     own.create_function("meanwhile", [], "integer", meanwhile)
-    own.execute(SCHEMA)
+    for statement in SCHEMA.strip().split(";\n"):
+        own.execute(statement)
     own.execute("INSERT INTO t VALUES (1, 10), (2, 20)")
     own.execute("SET default_transaction_isolation = 'read committed'")
     yield own
