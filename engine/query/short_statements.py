@@ -3,7 +3,7 @@
 A *short* statement finishes quickly and never blocks: it reads or changes a few rows by key. A *restartable* query
 may take long, but it never blocks, and can be abandoned at a yield point and run again.
 
-As in `fast_path_eligibility`, only listed constructs are accepted. A change may call nextval; in a cluster, the
+As in `codegen.harmless`, only listed constructs are accepted. A change may call nextval; in a cluster, the
 caller must check that the node has the values (`sequence_demand`).
 """
 
@@ -13,7 +13,7 @@ from math import prod
 from typing import Any, Final
 
 from exdbsql.engine.query.binder.index_matching import bound_index
-from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_column
+from exdbsql.engine.query.codegen.harmless import HARMLESS, is_column
 from exdbsql.engine.query.ir.call_costs import LINEAR_CALLS, QUICK_CALLS
 from exdbsql.engine.query.ir.expressions import (
     Accumulator,

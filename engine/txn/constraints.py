@@ -2,7 +2,7 @@
 
 Three checks preserve constraint integrity (R1) under any interleaving:
 
-- At the end of a statement, against the transaction's view (`check_statement`).
+- At the end of a statement, against the transaction's view (`seen_clash`).
 - At a local commit or a prepare, against the newest rows and other commits' reservations.
 - For replicated tables, on every node, against the state at the transaction's log position.
 """
@@ -169,23 +169,15 @@ def replaced_state_conflict() -> ConflictError:
     )
 
 
-def check_statement(overlay: Overlay, keys: list[Key], snapshot: int, deferred: Collection[str] = ()) -> None:
-    """The unique constraints (not the primary key) for the rows that a statement wrote under `keys`, and expressions
-    that may fail.
-
-    Args:
-        overlay: what the transaction has written to the table.
-        keys: of the rows to check.
-        snapshot: the version that it sees.
-        deferred: the constraints whose check waits for the commit.
+def check_statement(overlay: Overlay, keys: list[Key], snapshot: int) -> None:
+    """Check the rows that DDL has written under `keys` against all indexes except the primary key.
 
     Raises:
         IntegrityError: another row that the transaction sees has the value.
         DataError: the expression of an index fails for a row.
     """
     for index in overlay.store.checked_indexes:
-        if index.name not in deferred:
-            check_index(overlay, index, keys, snapshot)
+        check_index(overlay, index, keys, snapshot)
 
 
 def check_index(overlay: Overlay, index: Index, keys: list[Key], snapshot: int) -> None:

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.query.codegen.fast_path_eligibility import is_column
+from exdbsql.engine.query.codegen.harmless import is_column
 from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
 from exdbsql.engine.query.ir.expressions import Expr

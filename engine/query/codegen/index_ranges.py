@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import TOP
-from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
+from exdbsql.engine.query.codegen.harmless import is_harmless
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.immutable import immutable

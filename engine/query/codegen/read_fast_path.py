@@ -20,7 +20,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
 from exdbsql.engine.query.codegen.brief_reads import reads_few_rows
-from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_harmless
+from exdbsql.engine.query.codegen.harmless import HARMLESS, is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler

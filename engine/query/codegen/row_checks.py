@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
+from exdbsql.engine.query.codegen.harmless import is_harmless
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.ir.expressions import Column

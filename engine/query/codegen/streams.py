@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen.deferral import computed_once, must_wait, on_first_use, only_if
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
-from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS
+from exdbsql.engine.query.codegen.harmless import HARMLESS
 from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists
 from exdbsql.engine.query.codegen.nearest import threshold_clauses
 from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of

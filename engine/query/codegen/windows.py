@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.aggregates import null_tested
 from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, ColumnScan, column_lists, column_scan, enter
-from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
+from exdbsql.engine.query.codegen.harmless import is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE
