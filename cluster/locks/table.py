@@ -450,7 +450,19 @@ class LockTable:
                     self.try_again(waiter)
                     break
             else:
-                self._refuse(next((one for one in cycle if one.mode & IMPLICIT), request), DEADLOCK)
+                victim = next((one for one in cycle if one.mode & IMPLICIT), None)
+                if victim is not None or not self._end_priority(cycle):
+                    self._refuse(victim or request, DEADLOCK)
+
+    def _end_priority(self, cycle: list[LockRequest]) -> bool:
+        """End a PRIORITY lease for which a request of the cycle waits. No application has asked for that lock."""
+        for waiter in cycle:
+            for hold in self._holders(waiter):
+                if hold[1] == PRIORITY:
+                    self._drop(waiter.space, hold)
+                    self._wake(hold[0])
+                    return True
+        return False
 
     def _is_awaited(self, request: LockRequest) -> bool:
         for space, hold in self._owned.get(request.owner, ()):

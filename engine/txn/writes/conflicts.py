@@ -89,8 +89,8 @@ def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], ro
         return True
     if not catch_up(txn):
         raise constraints.write_conflict(store, (changed or taken)[0], None)
-    if taken or len(rows) > 1:
-        locker.unlock_from(position)
+    if taken or len(rows) > 1 or find_conflict(txn, store, arbiters, rows[0])[0] not in existing:
+        locker.unlock_from(position)  # A lock on a row that no longer conflicts could cause a deadlock.
     return False
 
 
