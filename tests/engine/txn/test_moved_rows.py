@@ -6,8 +6,10 @@ import exdbsql
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.txn.moved_rows import moved_keys
+from exdbsql.engine.txn.row_locks import changed_rows, follow_moves
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication.early_data import put_together
+from exdbsql.schema.base.lock_modes import UPDATED
 from exdbsql.schema.types import codec
 
 
@@ -47,3 +49,15 @@ def test_a_commit_in_parts_keeps_its_moves(database):
     entry = database.prepare_commit(changed(database, "UPDATE t SET id = 4 - id")).to_bytes()
     assert database.apply_write_set(1, 2, put_together([], [], WriteSet.from_bytes(entry)), None) is None
     assert moved_keys(database.table("t"), [1, 2, 3], waiter.snapshot) == {1: 3, 3: 1}
+
+
+def test_a_row_that_a_replicated_snapshot_has_removed_may_have_moved(database):
+    lagging = Database(database.dictionary)
+    lagging.import_replicated(database.export_replicated())
+    store, waiter = lagging.table("t"), lagging.begin(isolation="read committed")
+    changed(database, "UPDATE t SET id = 9 WHERE id = 2").commit()
+    lagging.import_replicated(database.export_replicated())
+    gone = changed_rows(waiter, store, [1, 2], UPDATED, waiter.snapshot)
+    assert gone == {2: None}
+    with pytest.raises(exdbsql.ConflictError, match="synchronised"):
+        follow_moves(waiter, store, [1, 2], gone, UPDATED, waiter.snapshot)
