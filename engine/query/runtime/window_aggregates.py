@@ -187,7 +187,7 @@ def _sliding_sums(shifted: list[Iterator[Any]], width: int) -> list[Any]:
 
 
 def _sliding_means(shifted: list[Iterator[Any]], width: int) -> list[Any]:
-    return list(map(truediv, yielding(map(sum, yielding(zip(*shifted, strict=True)))), repeat(width)))
+    return list(map(truediv, map(sum, yielding(zip(*shifted, strict=True))), repeat(width)))
 
 
 def _sliding_by(function: Callable[..., Any]) -> Callable[[list[Iterator[Any]], int], list[Any]]:

@@ -123,7 +123,7 @@ def to_tsquery(configuration: Configuration, text: str) -> TsQuery:
 def plainto_tsquery(configuration: Configuration, text: str) -> TsQuery:
     """The query for all words of a text."""
     nodes: list[Node] = []
-    for word in yielding(filter(None, yielding(lexemes(configuration, text)))):
+    for word in filter(None, yielding(lexemes(configuration, text))):
         nodes += (Operand(word), AND) if nodes else (Operand(word),)
     return TsQuery(nodes)
 

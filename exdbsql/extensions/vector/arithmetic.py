@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.extensions.vector.acceleration import numpy
 from exdbsql.extensions.vector.values import AnyVector, Dense, SparseVector, beyond_range, invalid, reals
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 
 D = TypeVar("D", bound=Dense)
@@ -138,7 +138,7 @@ def subvector(value: D, start: int, count: int) -> D:
 
 def _running_totals(values: Sequence[Dense]) -> Iterator[Any]:
     totals = None
-    for value in yielding(values):
+    for value in values:
         if preempted:
             give_way()
         _check_same(values[0], value)

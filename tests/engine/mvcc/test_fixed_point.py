@@ -72,7 +72,7 @@ def both(con: exdbsql.Connection, sql: str, monkeypatch: pytest.MonkeyPatch) -> 
     for _ in range(2):
         con.execute(sql).fetchall()
     integers = list(map(repr, con.execute(sql)))
-    scans = con._session.engine.tables["t"]._scans  # type: ignore[attr-defined]  # the embedded kind
+    scans = con._session.engine.tables["t"]._scans
     return decimals, integers, 0 if scans is None else sum(made is not None for _, made, _ in scans.fixed.values())
 
 

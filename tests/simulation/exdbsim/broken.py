@@ -37,7 +37,7 @@ def verdict_by_local_state(replica: Replica) -> None:
 
 def memory_of_own_length(replica: Replica) -> None:
     """R3: each node remembers as much as it likes."""
-    replica.applier._machine.window -= 9 * replica.core.id  # type: ignore[attr-defined]
+    replica.applier._machine.window -= 9 * replica.core.id
 
 
 def node_0_certifies_nothing(replica: Replica) -> None:
@@ -105,7 +105,7 @@ class _Half(QuorumRule):
 
 def no_duplicates_recognised(replica: Replica) -> None:
     """R4: every entry counts as the first of its name."""
-    replica.applier.duplicates.admit = lambda entry: True  # type: ignore[method-assign]
+    replica.applier.duplicates.admit = lambda entry: True
 
 
 def votes_for_shorter_logs(replica: Replica) -> None:
@@ -455,12 +455,12 @@ def stays_in_the_barrier(replica: Replica) -> None:
         agreements_of(entry, number, entered)
         replica.applier.agreements.inside = inside
 
-    replica.applier._exit = patched  # type: ignore[method-assign]
+    replica.applier._exit = patched
 
 
 def keeps_dead_lives_in_the_barrier(replica: Replica) -> None:
     """A node that has started again still counts as inside by what its earlier incarnation entered."""
-    replica.applier.agreements.started_again = lambda node_id, incarnation: None  # type: ignore[method-assign]
+    replica.applier.agreements.started_again = lambda node_id, incarnation: None
 
 
 def takes_any_snapshot(replica: Replica) -> None:
@@ -547,7 +547,7 @@ def applies_what_is_fenced_off(replica: Replica) -> None:
         else:
             apply_command(index, entry)
 
-    replica.applier._apply_command = patched  # type: ignore[method-assign]
+    replica.applier._apply_command = patched
 
 
 def fences_off_who_is_absent(replica: Replica) -> None:
@@ -574,7 +574,7 @@ def begins_however_late(replica: Replica) -> None:
             entry = replace(entry, data=msgpack.packb(memory.newest(entry.node_id)))
         fence(index, entry)
 
-    replica.applier._fence = patched  # type: ignore[method-assign]
+    replica.applier._fence = patched
 
 
 def loses_fences_in_snapshots(replica: Replica) -> None:
@@ -587,7 +587,7 @@ def loses_fences_in_snapshots(replica: Replica) -> None:
             if node.over:
                 node.newest, node.settled = node.over.popitem()[0], _Settled()
 
-    replica.applier.install = patched  # type: ignore[method-assign]
+    replica.applier.install = patched
 
 
 def loses_who_is_over_in_snapshots(replica: Replica) -> None:
@@ -599,9 +599,9 @@ def loses_who_is_over_in_snapshots(replica: Replica) -> None:
         for node in replica.applier.duplicates._nodes.values():
             node.over.clear()
 
-    replica.applier.install = patched  # type: ignore[method-assign]
+    replica.applier.install = patched
 
 
 def goes_on_when_taken_off(replica: Replica) -> None:
     """A committed list without a node leaves its incarnation as it is."""
-    replica.applier.duplicates.keep = lambda members: None  # type: ignore[method-assign]
+    replica.applier.duplicates.keep = lambda members: None

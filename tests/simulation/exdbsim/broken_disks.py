@@ -27,7 +27,7 @@ def sends_before_it_saves(replica: Replica) -> None:
 
 def replies_before_it_saves(replica: Replica) -> None:
     """A follower postpones its save as a leader does."""
-    replica.core.persistence.may_wait = lambda: True  # type: ignore[method-assign]
+    replica.core.persistence.may_wait = lambda: True
 
 
 def counts_itself_before_it_has_saved(replica: Replica) -> None:
@@ -78,7 +78,7 @@ def checkpoints_of_a_later_state(replica: Replica) -> None:
 
 def stops_whenever_it_reads_of_a_stop(replica: Replica) -> None:
     """The common stop ends everybody who hears of it, also in a later life."""
-    replica.applier._is_stopped = lambda: bool(replica.applier.agreements.stopped)  # type: ignore[method-assign]
+    replica.applier._is_stopped = lambda: bool(replica.applier.agreements.stopped)
 
 
 def saves_while_recovering(replica: Replica) -> None:

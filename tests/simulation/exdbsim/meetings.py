@@ -46,7 +46,7 @@ class Meetings:
             if released and not replica.applier.agreements.stopped:
                 node.unseen.append(lambda: self.released(node, cluster, index, members, frozenset(released)))
 
-        replica.applier._let_out = checked  # type: ignore[method-assign]
+        replica.applier._let_out = checked
 
     def released(
         self, node: SimNode, cluster: int, index: int, members: frozenset[int], calls: frozenset[Call]
