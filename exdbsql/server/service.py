@@ -33,6 +33,7 @@ from exdbsql.protocol import messages
 from exdbsql.scheduling.executors import Pools
 from exdbsql.scheduling.scheduler import Scheduler
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.login import Login
 from exdbsql.session.session import Session
@@ -81,6 +82,8 @@ class SqlService(Scheduler):
         self.authenticator = Authenticator(auth or AuthPolicy(), lambda: database.engine.dictionary.access)
         self._settings = settings or {}
         self.is_stopping = False
+        self._stop_lock = new_lock()
+        """Only one thread stops the service. Another would wait for work that the ending loop never runs."""
         self._thread = threading.Thread(target=self._run, name="exdbsql-service", daemon=True)
         self._server: asyncio.Server | None = None
 
@@ -138,9 +141,10 @@ class SqlService(Scheduler):
             stop_listener: ends a listener that runs in the service's loop. It is called after the last statement.
         """
         atexit.unregister(self._stop_at_exit)
-        if self._thread.is_alive():
-            asyncio.run_coroutine_threadsafe(self._close(CLOSING_TIMEOUT_S), self.loop).result()
-            self._end_threads(stop_listener)
+        with self._stop_lock:
+            if self._thread.is_alive():
+                asyncio.run_coroutine_threadsafe(self._close(CLOSING_TIMEOUT_S), self.loop).result()
+                self._end_threads(stop_listener)
 
     def _stop_at_exit(self) -> None:
         """Apply rule 5, unless `multiprocessing` will still wait for children, which may be clients."""

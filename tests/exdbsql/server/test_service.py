@@ -384,3 +384,19 @@ def test_thousands_of_requests_at_once_are_answered_one_after_another(service: S
             + b"".join(protocol.encode([number, "rollback"]) for number in range(1, many))
         )
         assert [read()[0] for _ in range(many)] == list(range(many))
+
+
+def test_two_threads_may_stop_the_service_at_once(service: SqlService, monkeypatch: pytest.MonkeyPatch) -> None:
+    second = threading.Thread(target=service.stop, daemon=True)
+    stop_loop = service.loop.stop
+
+    def last_turn() -> None:
+        """The loop's thread is still alive, but it runs nothing that is scheduled now."""
+        stop_loop()
+        second.start()
+        second.join(0.2)
+
+    monkeypatch.setattr(service.loop, "stop", last_turn)
+    service.stop()
+    second.join(20)
+    assert not second.is_alive()
