@@ -325,7 +325,8 @@ class RemoteSession:
             copying.cancel()
         under_way = self._under_way
         if under_way:
-            self._wire.urge([next(self._request_ids), "cancel", under_way], self._hosts.options.connect_timeout)
+            message = [next(self._request_ids), "cancel", under_way]
+            self._wire.urge(under_way, message, self._hosts.options.connect_timeout)
 
     def close(self) -> None:
         """Close the connection. The server rolls back an open transaction."""

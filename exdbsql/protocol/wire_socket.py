@@ -30,7 +30,6 @@ CHUNK: Final = 120 * 1024
 _IDLE_S: Final = 20
 _PROBE_S: Final = 10
 _PROBES: Final = 3
-_BRIEFLY_S: Final = 0.01
 _PING: Final = messages.encode(messages.PING)
 
 
@@ -96,6 +95,9 @@ class WireSocket:
         self._leaving: tuple[int, bytes, list[int]] | None = None
         """The request that was sent last: its id, its bytes, and how many of them went each time."""
         self._interval_s = self._limit_s = 0.0
+        self._urgent: tuple[int, list[Any]] | None = None
+        """The request ID and the message of the last `urge`. It is pending until it is also `_last_urgent`."""
+        self._last_urgent = self._urgent
         self._urged_at: float | None = None
         self._given_up = ""
         self.limit = messages.HANDSHAKE_LIMIT
@@ -196,6 +198,11 @@ class WireSocket:
             if type(message[0]) is int:  # a request: others go while it is under way
                 self._leaving = message[0], data, sent
             self._send(data, sent)
+        if (
+            self._urgent is not self._last_urgent
+        ):  # Tested after the release, because `urge` does not wait for the lock.
+            with self._sending:
+                self._send_urgent(may_wait=True)
 
     def finish(self, request_id: int) -> bool:
         """After Ctrl-C, finish a partly sent request. Return whether the request was sent.
@@ -228,8 +235,10 @@ class WireSocket:
             except OSError as error:
                 raise self._lost(error) from error
 
-    def urge(self, message: list[Any], silence_limit_s: float) -> None:
-        """Send a message and a ping during a request, if they can be sent immediately. Safe in an event loop.
+    def urge(self, request_id: int, message: list[Any], silence_limit_s: float) -> None:
+        """Send a message and a ping after a request. This never waits, so it is safe in an event loop.
+
+        If the socket is busy or full, or the request has not left yet, the current or next `send` delivers them.
 
         Repeated calls abandon the connection after `silence_limit_s` of silence. The thread that waits for the reply
         gets the error.
@@ -241,14 +250,26 @@ class WireSocket:
             self._given_up = f"no response for {silence_limit_s:g} s"
             self.close()
             return
-        if self._sending.acquire(timeout=_BRIEFLY_S):
+        self._urgent = request_id, message
+        if self._sending.acquire(blocking=False):
             try:
-                if _is_ready(self._socket, to_write=True):
-                    self._send(self._encrypt(messages.encode(message, self.limit) + _PING), [])
-            except (OSError, ValueError, OperationalError):  # it is lost, or closed
-                pass
+                self._send_urgent(may_wait=False)
             finally:
                 self._sending.release()
+
+    def _send_urgent(self, *, may_wait: bool) -> None:
+        """Send the pending message of `urge`, or drop it if its request has ended. The caller holds `_sending`."""
+        urgent, leaving = self._urgent, self._leaving
+        if urgent is None or urgent is self._last_urgent or leaving is None:
+            return
+        (request_id, message), (current_id, data, sent) = urgent, leaving
+        if request_id < current_id:
+            self._last_urgent = urgent
+        elif request_id == current_id and sum(sent) == len(data):
+            with contextlib.suppress(OSError, ValueError, OperationalError):  # `receive` reports a lost connection.
+                if may_wait or _is_ready(self._socket, to_write=True):
+                    self._last_urgent = urgent
+                    self._send(self._encrypt(messages.encode(message, self.limit) + _PING), [])
 
     def receive(self, request_id: int = 0) -> Any:
         """Wait for a reply or the first message. It is kept until `forget` or a later request, so the call can be

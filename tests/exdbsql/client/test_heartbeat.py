@@ -283,14 +283,37 @@ def test_a_long_statement_on_a_node_that_is_there_goes_on(service: SqlService, m
         assert con.execute("SELECT calculate()").fetchone() == (42,)
 
 
-def test_a_cancel_reaches_a_statement_that_was_asked_after(service: SqlService) -> None:
-    con = Connection(connect_remote(f"exdb://{service.address}/?heartbeat=0.02&heartbeat_timeout=20"))
-    timer = threading.Timer(0.3, con.cancel)
-    timer.start()
+@pytest.mark.parametrize("moment", ["before the request", "during the request", "during a ping", "after a ping"])
+def test_one_cancel_stops_the_statement(service: SqlService, monkeypatch: pytest.MonkeyPatch, moment: str) -> None:
+    heartbeat = 0.02 if "ping" in moment else 0
+    con = Connection(connect_remote(f"exdb://{service.address}/?heartbeat={heartbeat}&heartbeat_timeout=20"))
+    con.execute("SET statement_timeout = '20s'")
+    method = "_send" if moment.startswith("during") else "send"  # `_send` runs under the socket's lock.
+    send = getattr(WireSocket, method)
+    trigger = b"ping" if "ping" in moment else b"generate_series"
+
+    def cancel() -> None:
+        thread = threading.Thread(target=con.cancel)
+        thread.start()
+        thread.join()
+
+    def send_and_cancel(wire: WireSocket, message: Any, *rest: Any) -> None:
+        if trigger not in (message if method == "_send" else protocol.encode(message)):
+            send(wire, message, *rest)
+            return
+        monkeypatch.undo()
+        if not moment.startswith("after"):
+            cancel()
+        send(wire, message, *rest)
+        if moment.startswith("after"):
+            cancel()
+
+    monkeypatch.setattr(WireSocket, method, send_and_cancel)
     series = "generate_series(1, 100000) AS a(x), generate_series(1, 100000) AS b(y)"
     with pytest.raises(OperationalError) as caught:
         con.execute(f"SELECT count(*) FROM {series} WHERE sqrt(x * y + random()) > 5")
     assert caught.value.sqlstate == "57014"
+    assert "statement_timeout" not in str(caught.value)
     con.rollback()
     assert con.execute("SELECT 1").fetchone() == (1,)
 
