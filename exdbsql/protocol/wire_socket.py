@@ -97,7 +97,7 @@ class WireSocket:
         self._interval_s = self._limit_s = 0.0
         self._urgent: tuple[int, list[Any]] | None = None
         """The request ID and the message of the last `urge`. It is pending until it is also `_last_urgent`."""
-        self._last_urgent = self._urgent
+        self._last_urgent: tuple[int, list[Any]] | None = None
         self._urged_at: float | None = None
         self._given_up = ""
         self.limit = messages.HANDSHAKE_LIMIT
