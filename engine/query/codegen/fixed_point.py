@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 _MOST_COLUMNS: Final = 8
 _FLIPPED: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "==", "!=": "!="}
-_OPERATORS: Final = ("({0} + {1})", "({0} - {1})", "({0} * {1})")
+_OPERATORS: Final = ("({0} + {1})", "({0} - {1})", "(+({0} * {1}))")
 
 
 class _Bound(NamedTuple):

@@ -116,7 +116,7 @@ def numeric_div(x: Decimal, y: Decimal) -> Decimal:
     if not (x.is_finite() and y.is_finite()):
         return special_quotient(x, y)
     with localcontext(NUMERIC_CONTEXT):
-        return Decimal(x) // Decimal(y)
+        return +(Decimal(x) // Decimal(y))
 
 
 def least_common_multiple(a: int, b: int) -> int:

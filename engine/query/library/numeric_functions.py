@@ -25,7 +25,7 @@ _INTEGER_POWER: Final = 2**31
 
 def _scaled(x: Decimal, scale: int) -> Decimal:
     with localcontext(new_context(prec=max(60, x.adjusted() + scale + 10), Emax=400_000, Emin=-400_000)):
-        return x.quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP)
+        return +x.quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP)  # The plus removes the sign of a zero.
 
 
 def _bounded(scale: int, *args: Decimal) -> int:

@@ -2,6 +2,7 @@
 
 Numerics are `decimal.Decimal`. Python's operators on them round to the thread's context, so generated functions that
 use them run under `NUMERIC_CONTEXT`; division has a scale of its own, by the rule of PostgreSQL's ``select_div_scale``.
+Unlike Decimal, numeric has no negative zero. A unary plus removes that sign.
 """
 
 import math
@@ -115,10 +116,12 @@ def numeric_divide(left: int | Decimal, right: int | Decimal) -> Decimal:
     scale = 16 - (weight - (first_a <= first_b)) * 4
     least_scale = -_SHORT.fma(a, _ZERO, _SHORT.multiply(b, _ZERO)).adjusted()  # A zero keeps its exponent.
     if least_scale <= scale and scale in _STEPS:  # The quotient has at most 24 digits up to this scale.
-        return _SHORT.divide(a, b).quantize(_STEPS[scale], ROUND_HALF_UP, _SHORT)
-    scale = min(max(scale, least_scale, 0), MAX_SCALE)
-    tenths = wide.divide_int(a.scaleb(scale + 1, wide), b)
-    return tenths.scaleb(-1, wide).to_integral_value(ROUND_HALF_UP, wide).scaleb(-scale, NUMERIC_CONTEXT)
+        quotient = _SHORT.divide(a, b).quantize(_STEPS[scale], ROUND_HALF_UP, _SHORT)
+    else:
+        scale = min(max(scale, least_scale, 0), MAX_SCALE)
+        tenths = wide.divide_int(a.scaleb(scale + 1, wide), b)
+        quotient = tenths.scaleb(-1, wide).to_integral_value(ROUND_HALF_UP, wide).scaleb(-scale, NUMERIC_CONTEXT)
+    return quotient or quotient.copy_abs()
 
 
 @overridable
@@ -139,7 +142,7 @@ def numeric_modulo(left: int | Decimal, right: int | Decimal) -> Decimal:
     if not b.is_finite():
         return a
     with localcontext(NUMERIC_CONTEXT):
-        return a % b
+        return +(a % b)
 
 
 def numeric_round(x: int | Decimal, digits: int = 0) -> Decimal:

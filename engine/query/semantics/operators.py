@@ -224,7 +224,11 @@ def _number_operation(context: StatementContext, node: syntax.Node, op: str, lef
             return Call(REAL, nullable, op, f"coerce_real({template})", args, names=(("coerce_real", REAL.coerce),))
         return Call(result, nullable, op, template, args, checked=op != "/")
     if result == NUMERIC:
-        template = {"/": "numeric_divide({0}, {1})", "%": "numeric_modulo({0}, {1})"}.get(op, f"({{0}} {op} {{1}})")
+        template = {
+            "*": "(+({0} * {1}))",  # The plus removes the sign of a zero.
+            "/": "numeric_divide({0}, {1})",
+            "%": "numeric_modulo({0}, {1})",
+        }.get(op, f"({{0}} {op} {{1}})")
         return Call(NUMERIC, nullable, op, template, args)
     template = {
         "/": "({0} // {1} if {0} >= 0 and {1} > 0 else int_divide({0}, {1}))",
