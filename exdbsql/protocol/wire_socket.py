@@ -198,9 +198,8 @@ class WireSocket:
             if type(message[0]) is int:  # a request: others go while it is under way
                 self._leaving = message[0], data, sent
             self._send(data, sent)
-        if (
-            self._urgent is not self._last_urgent
-        ):  # Tested after the release, because `urge` does not wait for the lock.
+        # This test follows the release of the lock, because `urge` does not wait for it.
+        if self._urgent is not self._last_urgent:
             with self._sending:
                 self._send_urgent(may_wait=True)
 
