@@ -6,6 +6,7 @@ This package may import `schema` and the storage packages of `engine`. Within `e
 `runtime`, `library`, `catalog`, `functions`, `parser`, `semantics`, `binder`.
 """
 
+from collections.abc import Callable
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Exists, InSubquery, Logical, Quantified
@@ -15,6 +16,7 @@ from exdbsql.engine.query.rules import (
     common_conditions,
     hashed_exists,
     in_subqueries,
+    index_joins,
     index_order,
     join_keys,
     join_order,
@@ -40,17 +42,26 @@ RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (hashed_exists.apply, (Exists,)),
     (index_order.apply, (Sort, Aggregate, Limit)),
     (late_subqueries.apply, (Sort,)),
-    (access_paths.apply, (Scan, Join)),
+    (index_joins.apply, (Join,)),
+    (access_paths.apply, (Scan,)),
     (join_keys.apply, (Join,)),
 )
 """Each rule, with the classes of nodes of which a plan must have one for it to apply."""
+
+disabled: Final[set[str]] = set()
+"""The module names of the rules that are switched off in this process. Cached plans are not affected."""
+
+
+def is_enabled(rule: Callable[..., object]) -> bool:
+    """Whether a rule is switched on."""
+    return not disabled or rule.__module__.rpartition(".")[2] not in disabled
 
 
 def optimise(plan: Plan, statistics: Statistics) -> Plan:
     """`plan` after all rules."""
     classes = set(map(type, walk(plan)))
     for rule, needed in RULES:
-        if not classes.isdisjoint(needed) and (changed := rule(plan, statistics)) is not plan:
+        if not classes.isdisjoint(needed) and is_enabled(rule) and (changed := rule(plan, statistics)) is not plan:
             plan = keeping_locks(plan, changed) if Limit in classes else changed
             classes = set(map(type, walk(plan)))
     return plan

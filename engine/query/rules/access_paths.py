@@ -10,15 +10,13 @@ A plan is reused for other values, so an index is preferred unless it is known t
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Final, TypeAlias
+from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import (
     Access,
-    Derived,
     HashAccess,
-    Join,
     ListAccess,
     Plan,
     PointAccess,
@@ -26,16 +24,13 @@ from exdbsql.engine.query.ir.plan import (
     Scan,
     SearchAccess,
     SeekAccess,
-    provided_rels,
     used_rels,
 )
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.candidate_indexes import Candidate, candidate_indexes, distinct_values, share_held
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.engine.query.rules.estimates import rows_of_join_sides
 from exdbsql.engine.query.rules.index_conditions import Conditions, OneOf, is_null_value
 from exdbsql.engine.query.rules.index_searches import IndexSearch, searches
-from exdbsql.engine.query.rules.join_keys import split_equality
 
 SOME_ROWS: Final = 1000
 """A table is taken to have so many rows at least: it may be filled after the statement was planned."""
@@ -43,16 +38,10 @@ SOME_ROWS: Final = 1000
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Choose the access path of every scan."""
-    if rows := rows_of_join_sides(plan, statistics):
-        plan = map_plans(plan, lambda node: _index_join(node, rows, statistics) if isinstance(node, Join) else node)
     found: Plan = map_plans(
         plan, lambda node: choose(node, statistics) if isinstance(node, Scan) and node.access is None else node
     )
     return found
-
-
-Rows: TypeAlias = dict[frozenset[int], float]
-"""How many rows a side of a join gives, by the relations in it: estimated before access paths swallow its conditions."""
 
 
 @immutable
@@ -107,7 +96,7 @@ class Path:
 def choose(scan: Scan, statistics: Statistics) -> Scan:
     """The scan with the best access path that its filters allow."""
     conditions = Conditions.of(scan, statistics)
-    path = best_path(scan, conditions, statistics)
+    path = best_path(scan, statistics)
     outer = {i: pair for i, pair in conditions.by_column().items() if used_rels(pair[1])}
     if path is not None and outer and not used_rels(path.access):
         path = None  # the same rows again for each row outside: those of one hash table are fewer
@@ -119,8 +108,9 @@ def choose(scan: Scan, statistics: Statistics) -> Scan:
     return scan.by(access, {condition for condition, _ in outer.values()})
 
 
-def best_path(scan: Scan, conditions: Conditions, statistics: Statistics) -> Path | None:
+def best_path(scan: Scan, statistics: Statistics) -> Path | None:
     """The cheapest path by an index; None where there is none, or a scan of all rows is known to be cheaper."""
+    conditions = Conditions.of(scan, statistics)
     paths = [
         path
         for candidate in candidate_indexes(scan, statistics, scan.filters)
@@ -208,40 +198,3 @@ def _estimated(
         if others:
             rows *= statistics.share_of_range(scan, tuple(others))
     return Path(access, frozenset(ensured), frozenset(used), min(rows, 1e15), lookups, candidate)
-
-
-# joins
-
-
-def _index_join(join: Join, rows: Rows, statistics: Statistics) -> Join:
-    """A join whose right side is a table with an index on the join's columns: look up row by row, if the left is small."""
-    right = join.right
-    if join.kind == "full" or not isinstance(right, Scan) or right.access is not None:
-        return join
-    left_rels = provided_rels(join.left)
-    equal = [c for c in join.conditions if split_equality(c, left_rels, frozenset((right.rel,)))]
-    if statistics.inverted_indexes(right.table):
-        probe = replace(right, filters=(*right.filters, *join.conditions))
-        path = best_path(probe, Conditions.of(probe, statistics), statistics)
-        is_search = path is not None and isinstance(path.access, SearchAccess) and used_rels(path.access) & left_rels
-        if path is not None and is_search and (not equal or _is_cheaper(join, right, path, rows, statistics)):
-            return replace(join, right=replace(right, access=path.access))
-    if not equal or isinstance(join.left, Derived):
-        return join
-    probe = replace(right, filters=(*right.filters, *equal))
-    path = best_path(probe, Conditions.of(probe, statistics), statistics)
-    if path is None or not path.used.intersection(equal) or not _is_cheaper(join, right, path, rows, statistics):
-        return join
-    probe = replace(right, filters=(*right.filters, *(c for c in equal if c in path.ensured)))
-    rest = tuple(c for c in join.conditions if c not in path.ensured)
-    return replace(join, right=probe.by(path.access, path.ensured), conditions=rest)
-
-
-def _is_cheaper(join: Join, right: Scan, path: Path, rows: Rows, statistics: Statistics) -> bool:
-    """Whether looking up row by row costs less than a hash table of the right side."""
-    left_rows = join.left_rows or rows.get(provided_rels(join.left), 1.0)
-    right_rows = rows.get(provided_rels(right), 1.0)
-    right_cost = join_costs.stream(right, right_rows, statistics)
-    unique = path.candidate.unique and not isinstance(path.access, RangeAccess)
-    by_hash = join_costs.by_hash(left_rows, right, right_rows, right_cost, unique=unique)
-    return left_rows * (path.cost + path.rows * join_costs.FILTER * (1 + len(right.filters))) < by_hash

@@ -31,7 +31,6 @@ from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.access_paths import SOME_ROWS, best_path
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.estimates import estimate
-from exdbsql.engine.query.rules.index_conditions import Conditions
 from exdbsql.engine.query.rules.join_keys import split_equality
 from exdbsql.engine.query.rules.join_order import is_costly
 from exdbsql.schema.types.sql_types import BOOLEAN
@@ -123,7 +122,7 @@ def _scan_and_conditions(plan: Plan) -> tuple[Scan | None, list[Expr]]:
 
 def _pays(correlated: Scan, alone: Scan, rows: float, statistics: Statistics) -> bool:
     """Whether the set costs less than `rows` look-ups; where there is no index for these, a hash table would have to be made anyway."""
-    path = best_path(correlated, Conditions.of(correlated, statistics), statistics)
+    path = best_path(correlated, statistics)
     if path is None or not used_rels(path.access):
         return True
     tests = join_costs.FILTER * len(alone.filters)

@@ -354,7 +354,7 @@ def _cost_of_sorting(
     """Of finding all rows in the best way, and sorting them."""
     everything = float(max(SOME_ROWS, statistics.row_count(scan.table)))
     found = everything * (join_costs.ROW + join_costs.FILTER * len(scan.filters))
-    path = best_path(scan, conditions, statistics)
+    path = best_path(scan, statistics)
     if path is not None:
         if isinstance(path.access, (PointAccess, SeekAccess)) and path.candidate.unique:
             return 0.0
