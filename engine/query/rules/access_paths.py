@@ -27,9 +27,15 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
 )
 from exdbsql.engine.query.rules import join_costs
-from exdbsql.engine.query.rules.candidate_indexes import Candidate, candidate_indexes, distinct_values, share_held
+from exdbsql.engine.query.rules.candidate_indexes import (
+    Candidate,
+    KeyPart,
+    candidate_indexes,
+    distinct_values,
+    share_held,
+)
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.engine.query.rules.index_conditions import Conditions, OneOf, is_null_value
+from exdbsql.engine.query.rules.index_conditions import Bounds, Conditions, OneOf, is_null_value
 from exdbsql.engine.query.rules.index_searches import IndexSearch, searches
 
 SOME_ROWS: Final = 1000
@@ -110,22 +116,59 @@ def choose(scan: Scan, statistics: Statistics) -> Scan:
 
 def best_path(scan: Scan, statistics: Statistics) -> Path | None:
     """The cheapest path by an index; None where there is none, or a scan of all rows is known to be cheaper."""
-    conditions = Conditions.of(scan, statistics)
-    paths = [
-        path
-        for candidate in candidate_indexes(scan, statistics, scan.filters)
-        if (path := path_by(candidate, scan, conditions, statistics)) is not None
-    ]
     everything = max(SOME_ROWS, statistics.row_count(scan.table)) * (
         join_costs.ROW + join_costs.FILTER * len(scan.filters)
     )
-    paths = [
+    found = [
         path
-        for path in paths
+        for path in paths(scan, statistics)
         if not (path.has_lists or path.is_whole_index) or used_rels(path.access) or path.cost < everything
     ]
-    paths += [search_path(search, scan, statistics) for search in searches(scan, statistics)]
-    return min(paths, key=lambda path: (path.cost, -len(path.used), -path.candidate.restrictions), default=None)
+    return min(found, key=lambda path: (path.cost, -len(path.used), -path.candidate.restrictions), default=None)
+
+
+def paths(scan: Scan, statistics: Statistics) -> list[Path]:
+    """A path for each index that the filters of a scan restrict."""
+    conditions = Conditions.of(scan, statistics)
+    found = [path_by(one, scan, conditions, statistics) for one in candidate_indexes(scan, statistics, scan.filters)]
+    return [*filter(None, found), *(search_path(search, scan, statistics) for search in searches(scan, statistics))]
+
+
+@immutable
+class OrderedPath:
+    """An index range that returns rows in key order. `RangeAccess.reverse` gives the opposite order.
+
+    Attributes:
+        fixed: the leading key parts, which have one value in all rows.
+        order: the other key parts. There is at least one.
+        not_null: whether the first part of `order` is not NULL in any row.
+    """
+
+    path: Path
+    access: RangeAccess
+    fixed: tuple[KeyPart, ...]
+    order: tuple[KeyPart, ...]
+    not_null: bool
+
+
+def ordered_path(candidate: Candidate, scan: Scan, statistics: Statistics) -> OrderedPath | None:
+    """The narrowest range of an index, which may be all of it. None if the filters fix the whole key."""
+    conditions = Conditions.of(scan, statistics)
+    prefix = []
+    for part in candidate.keys:
+        found = conditions.equality(part)
+        if found is None or found[2] or is_null_value(found[1]):
+            break
+        prefix.append(found)
+    if not (order := candidate.keys[len(prefix) :]):
+        return None
+    if (bounds := conditions.bounds(order[0])).pattern is not None:
+        bounds = Bounds()
+    demanded = conditions.not_null(order[0])
+    used = [condition for condition, _, _ in prefix] + bounds.used
+    access = replace(bounds.access(candidate.name, [value for _, value, _ in prefix]), nulls=not demanded)
+    path = _estimated(access, candidate, scan, prefix, used, [*used, *demanded, *candidate.predicate], statistics)
+    return OrderedPath(path, access, candidate.keys[: len(prefix)], order, bool(bounds.used or demanded))
 
 
 def search_path(search: IndexSearch, scan: Scan, statistics: Statistics) -> Path:
