@@ -25,7 +25,7 @@ from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.filter_function import Unpredictable, compile_filters
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, Param, ParamList
-from exdbsql.engine.query.ir.plan import Scan, used_rels, walk
+from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
 from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import Error
@@ -46,6 +46,7 @@ class DatabaseStatistics:
 
     database: Catalog
     context: StatementContext | None = None
+    estimated_rows: dict[int, tuple[Plan, float]] = field(default_factory=dict)
     _samples: dict[str, list[Any]] = field(default_factory=dict)
     _indexes: dict[str, list[IndexDef]] = field(default_factory=dict)
     _distinct: dict[tuple[str, int], float] = field(default_factory=dict)

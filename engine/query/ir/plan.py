@@ -10,7 +10,7 @@ paths and join methods are attributes that the optimizer sets, so logical and ph
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator
-from dataclasses import fields, replace
+from dataclasses import field, fields, replace
 from itertools import chain
 from operator import attrgetter, is_
 from typing import Any, Final
@@ -158,6 +158,7 @@ class CteScan(Plan):
 
     `table_rel` is set for a recursive working table or a correlated CTE, which are computed more than once. It is the
     relation number of the whole row set, on which the enclosing nodes depend.
+    `definition` is the bound query, or the base of a working table. Only estimates read it, and `walk` omits it.
     """
 
     rel: int
@@ -166,6 +167,7 @@ class CteScan(Plan):
     width: int
     table_rel: int | None = None
     is_materialized: bool = False
+    definition: object = field(default=None, compare=False, repr=False)
 
 
 @immutable

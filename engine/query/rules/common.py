@@ -21,6 +21,9 @@ Part = TypeVar("Part", bound=Plan | Change)
 class Statistics(Protocol):
     """The table statistics that the optimizer uses."""
 
+    estimated_rows: dict[int, tuple[Plan, float]]
+    """The cache of `estimates`, by the identity of each node."""
+
     def table(self, name: str) -> Table:
         """The definition of a table."""
 

@@ -14,11 +14,12 @@
 
 A statement stands on lines that begin with ``>`` (and ``.`` for more lines); values for its placeholders follow the last `` ; ``
 as Python literals. Below stands what it gives; ``python golden.py FILE`` prints the file with what statements give now, for the
-author of a new script to check by eye.
+author of a new script to check by eye. An EXPLAIN without options runs with COSTS OFF.
 """
 
 import ast
 import datetime
+import re
 import sys
 from collections.abc import Iterator
 from decimal import Decimal
@@ -36,6 +37,8 @@ from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
+
+_PLAIN_EXPLAIN = re.compile(r"^EXPLAIN\s(?=SELECT|WITH|INSERT|UPDATE|DELETE|MERGE|VALUES)")
 
 
 class Session:
@@ -107,7 +110,7 @@ def _output(session: Session, lines: list[str]) -> list[str]:
         sql, _, values = sql.rpartition(" ; ")
         params = ast.literal_eval(f"({values},)") if not values.startswith("{") else ast.literal_eval(values)
     try:
-        names, result = session.run(sql, params)
+        names, result = session.run(_PLAIN_EXPLAIN.sub("EXPLAIN (COSTS OFF) ", sql), params)
     except Error as error:
         at = "" if error.position is None else f" at {error.position}"
         hint = "" if error.hint is None else f" [{error.hint}]"

@@ -13,7 +13,17 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.functions.aggregates import is_aggregate_name
 from exdbsql.engine.query.ir.expressions import Const
-from exdbsql.engine.query.ir.plan import CteScan, OutputColumn, Plan, Recursive, With, output_columns, used_rels, walk
+from exdbsql.engine.query.ir.plan import (
+    CteScan,
+    Gathered,
+    OutputColumn,
+    Plan,
+    Recursive,
+    With,
+    output_columns,
+    used_rels,
+    walk,
+)
 from exdbsql.engine.query.ir.statements import Change
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -36,6 +46,7 @@ class CommonTable:
     columns: tuple[OutputColumn, ...] | None
     table_rel: int | None = None
     is_materialized: bool = False
+    definition: Plan | None = None
 
     def readable_columns(self, context: StatementContext, node: syntax.TableRef) -> tuple[OutputColumn, ...]:
         """The columns for a reference in FROM."""
@@ -46,7 +57,8 @@ class CommonTable:
 
     def scan(self, rel: int, alias: str) -> Plan:
         """The plan node for a reference in FROM."""
-        return CteScan(rel, self.number, alias, len(self.columns or ()), self.table_rel, self.is_materialized)
+        width = len(self.columns or ())
+        return CteScan(rel, self.number, alias, width, self.table_rel, self.is_materialized, self.definition)
 
 
 @dataclass(slots=True)
@@ -95,7 +107,7 @@ class CommonTables:
             change = bind_change(cte.statement, self.define(cte.statement.with_, inner, parent))
             self.made.append(BoundTable(number, cte.name, change))
             columns = None if change.returning is None else self._columns(cte, change.returning.columns, nullable=True)
-            inner.ctes[cte.name] = CommonTable(number, columns)
+            inner.ctes[cte.name] = CommonTable(number, columns, definition=Gathered(change.source))
         return inner
 
     def around(self, body: Plan) -> Plan:
@@ -148,7 +160,7 @@ class CommonTables:
             plan = settle(self.context, queries.bind(query, parent))
         table_rel = self.context.new_rel() if used_rels(plan) else None
         self.made.append(BoundTable(number, cte.name, plan, table_rel))
-        return CommonTable(number, self._columns(cte, output_columns(plan)), table_rel, bool(cte.materialized))
+        return CommonTable(number, self._columns(cte, output_columns(plan)), table_rel, bool(cte.materialized), plan)
 
     def _columns(
         self, cte: syntax.CommonTable, columns: Sequence[OutputColumn], *, nullable: bool = False
@@ -171,7 +183,7 @@ class CommonTables:
         base = settle(self.context, queries.bind(union.left, parent))
         columns = self._columns(cte, [replace(c, origin=None) for c in output_columns(base)], nullable=True)
         table_rel = self.context.new_rel()
-        queries.ctes[cte.name] = CommonTable(number, columns, table_rel)
+        queries.ctes[cte.name] = CommonTable(number, columns, table_rel, definition=base)
         step = self._matching(union, cte.name, columns, queries.bind(union.right, parent))
         return Recursive(number, table_rel, base, step, not union.is_all, columns)
 
