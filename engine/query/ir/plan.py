@@ -58,12 +58,29 @@ class SeekAccess:
 class ListAccess:
     """Index lookups for several complete keys. `index` is None for the primary key.
 
-    `key` has one expression per column. It is a value, or an IN or = ANY condition if flagged in `lists`.
+    `key` has one expression per column. It is a value, or an IN or = ANY condition if flagged in `lists`. Several
+    columns may share a row IN. `fields` then has the position of each column's value in the rows of its list.
     """
 
     index: str | None
     key: tuple[Expr, ...]
     lists: tuple[bool, ...]
+    fields: tuple[int, ...] = ()
+
+
+@immutable
+class KeyTest:
+    """``key[part] op value``. `op` is a comparison, a pattern operator, or IS for an equality that matches NULL.
+
+    With `is_list`, `value` is an IN or = ANY condition, and one of its values must match. `cast` is the template of a
+    conversion of the key part, which the lookup inverts.
+    """
+
+    part: int
+    op: str
+    value: Expr
+    is_list: bool = False
+    cast: str = ""
 
 
 @immutable
@@ -72,7 +89,11 @@ class RangeAccess:
 
     The leading columns equal `prefix`. The next column lies between the bounds or starts with the prefix of the LIKE
     `pattern`. A prefix part flagged in `lists` is a value list, and the result then has no overall order. Without
-    `nulls`, rows with NULL in the next column are omitted.
+    `nulls`, rows with NULL in the next column are omitted. `fields` is as in `ListAccess`.
+
+    `alternatives` is an OR of ANDs that narrows the range to several smaller ones. These may hold rows that fail the
+    tests and bounds, so the scan's filters decide. With `skips`, each value of the next column gets its own ranges.
+    `is_ordered` says that the plan relies on the order of the rows.
     """
 
     index: str | None
@@ -85,6 +106,10 @@ class RangeAccess:
     lists: tuple[bool, ...] = ()
     pattern: Expr | None = None
     nulls: bool = True
+    fields: tuple[int, ...] = ()
+    alternatives: tuple[tuple[KeyTest, ...], ...] = ()
+    skips: bool = False
+    is_ordered: bool = False
 
 
 @immutable
@@ -108,7 +133,22 @@ class SearchAccess:
     implied: tuple[object, ...] = ()
 
 
-Access = PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess | SearchAccess
+@immutable
+class TidAccess:
+    """At least the rows whose ``ctid`` is `value`. With `is_list`, `value` is an IN or = ANY condition."""
+
+    value: Expr
+    is_list: bool
+
+
+@immutable
+class UnionAccess:
+    """The rows of several access paths, each row once. The scan's filters decide."""
+
+    branches: tuple[Access, ...]
+
+
+Access = PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess | SearchAccess | TidAccess | UnionAccess
 
 
 @immutable
@@ -666,7 +706,7 @@ def _all_classes(base: type) -> list[type[Any]]:
     return [base, *[c for sub in below for c in _all_classes(sub)]]
 
 
-_NODE_WORDS: Final = ("Expr", "Plan", "Access", "SortKey", "AggregateCall", "Values", "Window", "FrameBound")
+_NODE_WORDS: Final = ("Expr", "Plan", "Access", "SortKey", "KeyTest", "AggregateCall", "Values", "Window", "FrameBound")
 
 CHILD_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     cls: tuple(f.name for f in fields(cls) if any(word in str(f.type) for word in _NODE_WORDS))
@@ -674,7 +714,7 @@ CHILD_FIELDS: Final[dict[type, tuple[str, ...]]] = {
         *_all_classes(Plan),
         *_all_classes(Expr),
         *(PointAccess, SeekAccess, ListAccess, RangeAccess, HashAccess, SearchAccess, SortKey, AggregateCall),
-        *(WindowCall, WindowSpec, WindowFrame, FrameBound),
+        *(WindowCall, WindowSpec, WindowFrame, FrameBound, KeyTest, TidAccess, UnionAccess),
     ]
 }
 """For each class of nodes the fields in which there may be other nodes; by their annotations."""
