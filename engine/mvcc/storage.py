@@ -123,11 +123,17 @@ class Storage(Protocol):
     def count(self) -> int:
         """Return the exact number of newest rows."""
 
+    def estimate_value(self, index: Index, value: Any, overlay: Overlay | None = None) -> int:
+        """Estimate the newest rows that have a value, plus those in a write buffer."""
+
+    def estimate_range(self, index: Index, start: Bound, stop: Bound, overlay: Overlay | None = None) -> int:
+        """Like `estimate_value`, for the entries between two bounds."""
+
     def distinct(self, index: Index, columns: int) -> int | None:
         """Estimate the distinct values in the first columns of an index. None if the store does not know."""
 
     def sample(self, size: int) -> list[Row]:
-        """Return about `size` rows. They may repeat, and may have been changed since."""
+        """Return about `size` rows from all parts of the table. They may repeat, and may have been changed since."""
 
     def version_count(self) -> int:
         """Return the number of keys that have old versions."""

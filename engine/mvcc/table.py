@@ -16,7 +16,6 @@ them.
 """
 
 import hashlib
-import itertools
 import weakref
 from collections.abc import Callable, Collection, Iterable, Mapping
 from itertools import compress, islice, repeat
@@ -24,9 +23,9 @@ from operator import is_not, itemgetter, not_
 from sys import getsizeof
 from typing import Any, Final
 
-from exdbsql.engine.mvcc import fixed_point, index_reads, inverted_scan, scan_cache, short_scan, table_scans
+from exdbsql.engine.mvcc import estimates, fixed_point, index_reads, inverted_scan, scan_cache, short_scan, table_scans
 from exdbsql.engine.mvcc.apply_code import compile_and_apply
-from exdbsql.engine.mvcc.atomic import copy_of, last_of
+from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.batches import CACHED_ROWS, LARGEST_BATCH
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.index_build import IndexBuild
@@ -212,6 +211,10 @@ class TableStore(Shortcuts, Storage):
     seek = index_reads.seek
     read_range = index_reads.read_range
     search = inverted_scan.search
+    estimate_value = estimates.estimate_value
+    estimate_range = estimates.estimate_range
+    distinct = estimates.distinct
+    sample = estimates.sample
     scan_short = short_scan.scan_short
     read_short = short_scan.read_short
     read_group = short_scan.read_group
@@ -273,18 +276,6 @@ class TableStore(Shortcuts, Storage):
 
     def count(self) -> int:
         return len(self._rows)
-
-    def distinct(self, index: Index, columns: int) -> int | None:
-        if columns == index.width:
-            return len(self._rows if index.is_primary else index._buckets)
-        return len(index._entries.hashed) if columns == index.split else None
-
-    def sample(self, size: int) -> list[Row]:
-        if (scans := self._scans) is not None and (kept := scans.lists.get(ROWS)) and kept[1]:
-            return kept[1][:: max(1, len(kept[1]) // size)]
-        rows, half = self._rows.values(), size // 2
-        first = list(islice(itertools.chain(rows), half))  # `chain` creates the iterator inside the atomic call
-        return first if len(first) < half else first + last_of(rows, half)
 
     def version_count(self) -> int:
         return len(self._chains)

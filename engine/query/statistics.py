@@ -13,19 +13,36 @@ suits most values, but not all.
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Callable, Container, Hashable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from functools import partial
+from itertools import compress
+from math import ceil, prod
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import COMPANION, InvertedIndex
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.query import questions
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.filter_function import Unpredictable, compile_filters
+from exdbsql.engine.query.codegen.operands import is_known_early, listed_values, reads_session
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, Param, ParamList
-from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
+from exdbsql.engine.query.ir.plan import Access, Plan, PointAccess, RangeAccess, Scan, used_rels, walk
+from exdbsql.engine.query.questions import (
+    COUNT_CLASSES,
+    EXACT,
+    SIZE_CLASSES,
+    SMALL_TABLE,
+    UNANSWERED,
+    Ask,
+    Execution,
+    Question,
+)
 from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import Error
@@ -36,16 +53,27 @@ _SMALL_TABLE: Final = 32
 _FEW_ROWS: Final = 1000
 _SHARE_OF_NARROW_RANGE: Final = 0.02
 _SHARE_OF_WIDE_RANGE: Final = 0.2
+_TYPICAL_MAGNITUDE: Final = 10
 _DEFAULT_SHARE: Final = 1 / 3
 """What a filter is taken to leave where nothing can be known."""
 
 
 @dataclass(slots=True)
 class DatabaseStatistics:
-    """The :class:`~exdbsql.engine.query.rules.common.Statistics` of a database, for planning one statement."""
+    """The :class:`~exdbsql.engine.query.rules.common.Statistics` of a database, for planning one statement.
+
+    Attributes:
+        execution: the one that is planned. Without it, the plan is right for all values.
+        asked: the questions so far, each with its answer.
+        has_choice: whether a rule has wanted a count, which a small table does not give.
+    """
 
     database: Catalog
     context: StatementContext | None = None
+    execution: Execution | None = None
+    asked: dict[Hashable, tuple[Question, Any]] = field(default_factory=dict)
+    has_choice: bool = False
+    _literal_values: Sequence[Any] | None = None
     estimated_rows: dict[int, tuple[Plan, float]] = field(default_factory=dict)
     _samples: dict[str, list[Any]] = field(default_factory=dict)
     _indexes: dict[str, list[IndexDef]] = field(default_factory=dict)
@@ -58,7 +86,73 @@ class DatabaseStatistics:
 
     def row_count(self, name: str) -> int:
         """How many rows a table has now."""
-        return self.database.tables[name].count()
+        if name not in self.asked:
+            ask = questions.table_size(self.database.tables[name])
+            self.asked[name] = Question(ask, SIZE_CLASSES), ask(*self.execution or (None, {}, ()))
+        count: int = self.asked[name][1]
+        return count
+
+    def truth(self, condition: Expr) -> bool | None:
+        """See `Statistics.truth`. A setting can change while the statement runs, so it is not read."""
+        if isinstance(condition, Const):
+            return bool(condition.value)
+        if not is_known_early(condition) or reads_session(condition):
+            return None
+        if (key := ("truth", condition)) not in self.asked:
+            ask, answer = questions.truth(condition, self.database), None
+            if self.execution or not any(isinstance(part, (Param, ParamList, Call)) for part in walk(condition)):
+                with suppress(*UNANSWERED):
+                    answer = ask(*self.execution or (None, {}, ()))
+            self.asked[key] = Question(ask, EXACT), answer
+        found: bool | None = self.asked[key][1]
+        return found
+
+    def count(self, table: str, access: Access) -> int | None:
+        """See `Statistics.count`."""
+        if isinstance(access, PointAccess):
+            return 1
+        self.has_choice = True
+        if self.row_count(table) < SMALL_TABLE or (span := questions.as_range(access)) is None:
+            return None
+        store, span = self.database.tables[table], replace(span, reverse=False) if span.reverse else span
+        index = store.primary if span.index is None else store.indexes[span.index]
+        assert index is not None
+        compiled = partial(questions.entry_count, index, span)
+        return self._estimate((table, span), questions.operands(span), compiled, partial(_typical_count, index, span))
+
+    def magnitude(self, expr: Expr) -> int | None:
+        """See `Statistics.magnitude`."""
+        if isinstance(expr, Const) and type(expr.value) is int:
+            return expr.value
+        if isinstance(expr, InList):  # Lists of very different lengths do not share a statement.
+            return _typical_length(expr)
+        compiled = partial(questions.magnitude, expr)
+        return self._estimate(("magnitude", expr), listed_values(expr), compiled, lambda: _TYPICAL_MAGNITUDE)
+
+    def _estimate(
+        self, key: Hashable, operands: Any, compiled: Callable[[Catalog], Ask], typical: Callable[[], int]
+    ) -> int | None:
+        """Ask for a number. Unknown parameters get a typical answer, so the plan also serves typical executions."""
+        if not is_known_early(operands):
+            return None
+        if (found := self.asked.get(key)) is None:
+            question, answer = Question(compiled(self.database), COUNT_CLASSES, reads_session(operands)), None
+            with suppress(*UNANSWERED):
+                if self.execution or (self._are_known(operands) and not question.reads_session):
+                    answer = question.ask(*self.execution or (None, {}, self._values()))
+                else:
+                    answer = typical()
+            found = self.asked[key] = question, answer
+        number: int | None = found[1]
+        return number
+
+    def _are_known(self, exprs: Any) -> bool:
+        """Whether `_values` has all that some expressions need."""
+        known = 0 if self.context is None else len(self.context.literals)
+        return self.execution is not None or not any(
+            (type(part) is Param and part.slot >= known) or (type(part) is ParamList and part.nullable)
+            for part in walk(exprs)
+        )
 
     def indexes(self, name: str) -> list[IndexDef]:
         """A table's indexes, including unique constraints and excluding the primary key."""
@@ -162,7 +256,7 @@ class DatabaseStatistics:
         known = 0 if self.context is None else len(self.context.literals)
         if isinstance(expr, Param) and expr.slot < known:
             try:
-                return self._literals()[expr.slot]
+                return self._values()[expr.slot]
             except Error:
                 return None
         return None
@@ -230,20 +324,43 @@ class DatabaseStatistics:
         if len(sample) < _SMALL_TABLE:
             return float(_DEFAULT_SHARE ** len(conditions))
         try:
-            passing = compile_filters(self.database, scan.rel, conditions)(sample, self._literals())
+            passing = compile_filters(self.database, scan.rel, conditions)(sample, self._values())
         except (Unpredictable, Error, ArithmeticError, TypeError, ValueError):
             return float(_DEFAULT_SHARE ** len(conditions))
         return max(0.5, passing) / len(sample)
 
-    def _literals(self) -> Sequence[Any]:
-        assert self.context is not None
-        return self.context.literal_values()
+    def _values(self) -> Sequence[Any]:
+        """The parameter tuple of the execution, or else the literals of the text."""
+        if self.execution is not None:
+            return self.execution.values
+        if self._literal_values is None:
+            self._literal_values = () if self.context is None else self.context.literal_values()
+        return self._literal_values
 
     def _sample(self, name: str) -> list[Any]:
         found = self._samples.get(name)
         if found is None:
             found = self._samples[name] = self.database.tables[name].sample(SAMPLE_ROWS)
         return found
+
+
+def _typical_length(listed: Expr) -> int:
+    if isinstance(listed, InList):
+        return sum(item.count if isinstance(item, ParamList) else 1 for item in listed.items)
+    return _TYPICAL_MAGNITUDE
+
+
+def _typical_count(index: Index, access: RangeAccess) -> int:
+    store = index.store
+    rows = everything = float(store.estimate_range(index, None, None) if index.where else store.count())
+    if access.prefix:
+        rows /= store.distinct(index, len(access.prefix)) or 1
+        rows *= prod(map(_typical_length, compress(access.prefix, access.lists)))
+    if access.pattern or (access.low and access.high):
+        rows *= _SHARE_OF_NARROW_RANGE
+    elif access.low or access.high:
+        rows *= _SHARE_OF_WIDE_RANGE
+    return ceil(min(rows, everything))
 
 
 def _equal_column(condition: Expr, rel: int) -> int | None:

@@ -10,7 +10,7 @@ from typing import Any, Protocol, TypeAlias, TypeVar
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Plan, Scan, holds_plan
+from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Access, Plan, Scan, holds_plan
 from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.table import IndexDef, Table
@@ -59,6 +59,19 @@ class Statistics(Protocol):
 
     def share_of_range(self, scan: Scan, conditions: tuple[Expr, ...]) -> float:
         """The selectivity of bounds or a LIKE pattern on one column."""
+
+    def truth(self, condition: Expr) -> bool | None:
+        """Whether a condition on parameters and literals is TRUE. False includes NULL, and None means unknown.
+
+        The plan runs only for values with the same answer, so a rule may rely on it. Each execution repeats this
+        question and the next two, so a rule asks them only where it has a choice.
+        """
+
+    def count(self, table: str, access: Access) -> int | None:
+        """Estimate the index entries that an access reads. None if it depends on rows, or if the table is small."""
+
+    def magnitude(self, expr: Expr) -> int | None:
+        """Estimate a number such as a LIMIT, or the length of an array, an `InList` or an `InArray`."""
 
     def known_value(self, expr: Expr) -> Any:
         """The value of a constant or of a literal in the statement's first text, or None if unknown."""

@@ -205,6 +205,33 @@ def test_estimates_are_near_the_truth(history, store):
     assert set(store.sample(20)) <= {row for rows in history.rows for row in rows.values()}
 
 
+def test_index_entries_are_estimated(history, store):
+    rows, by_a, by_both = history.rows[-1].values(), store.indexes["by_a"], store.indexes["by_both"]
+    for value in (None, 0, 7, 99):
+        assert store.estimate_value(by_a, value) == pytest.approx(sum(row[1] == value for row in rows), rel=0.5)
+    ranges = [(store.primary, 5, 20), (store.primary, 100, 880), (store.primary, 880, 3), (by_a, 0, 3), (by_a, 2, 35)]
+    ranges += [(by_both, (3,), (30,)), (by_both, (3, 100), (3, 700)), (by_both, (3, 800), (5, 100))]
+    for index, low, high in ranges:
+        count = sum(value is not None and low <= value < high for value in map(index.value_of, rows))
+        assert store.estimate_range(index, *index.order.bounds(low, high, True, False)) == pytest.approx(count, rel=0.5)
+    overlay = Overlay(store)
+    overlay.put_many({key: (key, 99, 1, TAGS[0]) for key in range(1000, 1050)})
+    assert store.estimate_value(by_a, 99, overlay) == store.estimate_range(by_a, (50, False), None, overlay) == 50
+
+
+@pytest.mark.parametrize("key", ["", ", PRIMARY KEY (n)", ", PRIMARY KEY (a, n)", ", PRIMARY KEY (b, n)"])
+def test_estimates_cover_all_parts_of_a_large_table(key):
+    dictionary = load_dictionary(f"CREATE TABLE t (n int, a int, b int{key}); CREATE INDEX i ON t (a, b, n)")
+    store = TableStore(dictionary.table("t"), 0)
+    rows = [(n, n % 10, n // 20) for n in range(12_000)]
+    store.apply(store, 1, {(store.key_of or key_of)(row): row for row in rows})
+    sample = store.sample(200)
+    assert 25 <= sum(5000 <= row[0] < 7400 for row in sample) <= 55
+    assert 8 <= sum(row[1] == 0 for row in sample) <= 35
+    index = build_index(store, dictionary.indexes["i"], dictionary)
+    assert [store.distinct(index, width) for width in (1, 2, 3)] == pytest.approx([10, 6000, 12_000], rel=0.3)
+
+
 def test_a_build_converts_the_rows(history, store):
     def negated(rows):
         return {-key: (-key, *row[1:]) for key, row in rows.items()}
