@@ -183,13 +183,17 @@ class OneRow(Plan):
 
 @immutable
 class Derived(Plan):
-    """The rows of a query as relation `rel`; `lateral`: they may depend on the relations before it."""
+    """The rows of a query as relation `rel`; `lateral`: they may depend on the relations before it.
+
+    `is_barrier` marks a ``security_barrier`` view. Only leakproof conditions may see the rows that it hides.
+    """
 
     rel: int
     plan: Plan
     alias: str
     width: int
     lateral: bool = False
+    is_barrier: bool = False
 
 
 @immutable
@@ -197,7 +201,8 @@ class CteScan(Plan):
     """The rows of common table expression number `cte` as relation `rel`.
 
     `table_rel` is set for a recursive working table or a correlated CTE, which are computed more than once. It is the
-    relation number of the whole row set, on which the enclosing nodes depend.
+    relation number of the whole row set, on which the enclosing nodes depend. `is_materialized` is None if the
+    definition says neither MATERIALIZED nor NOT MATERIALIZED.
     `definition` is the bound query, or the base of a working table. Only estimates read it, and `walk` omits it.
     """
 
@@ -206,7 +211,7 @@ class CteScan(Plan):
     alias: str
     width: int
     table_rel: int | None = None
-    is_materialized: bool = False
+    is_materialized: bool | None = None
     definition: object = field(default=None, compare=False, repr=False)
 
 

@@ -45,7 +45,7 @@ class CommonTable:
     number: int
     columns: tuple[OutputColumn, ...] | None
     table_rel: int | None = None
-    is_materialized: bool = False
+    is_materialized: bool | None = None
     definition: Plan | None = None
 
     def readable_columns(self, context: StatementContext, node: syntax.TableRef) -> tuple[OutputColumn, ...]:
@@ -160,7 +160,7 @@ class CommonTables:
             plan = settle(self.context, queries.bind(query, parent))
         table_rel = self.context.new_rel() if used_rels(plan) else None
         self.made.append(BoundTable(number, cte.name, plan, table_rel))
-        return CommonTable(number, self._columns(cte, output_columns(plan)), table_rel, bool(cte.materialized), plan)
+        return CommonTable(number, self._columns(cte, output_columns(plan)), table_rel, cte.materialized, plan)
 
     def _columns(
         self, cte: syntax.CommonTable, columns: Sequence[OutputColumn], *, nullable: bool = False
