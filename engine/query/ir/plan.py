@@ -338,6 +338,7 @@ class Aggregate(Plan):
     """Groups of `child`: relation `rel` with the keys first, then one column for each call; `scalar`: one group always.
 
     With `per_row`, no group spans two rows of the child's leading scan. The groups then follow that scan on demand.
+    `presorted` has the positions of keys by which the child is ordered. The groups then keep that order, on demand.
     """
 
     rel: int
@@ -346,6 +347,7 @@ class Aggregate(Plan):
     calls: tuple[AggregateCall, ...]
     scalar: bool
     per_row: bool = False
+    presorted: tuple[int, ...] = ()
 
 
 @immutable
@@ -410,11 +412,17 @@ class WindowCall:
 
 @immutable
 class Window(Plan):
-    """The rows of `child` with one column for each window function, as relation `rel`."""
+    """The rows of `child` with one column for each window function, as relation `rel`. They keep their order.
+
+    If the child is ordered by `presorted`, the rows are computed on demand. They may then end after a row that fails
+    `run_condition`, because all later rows would fail it too.
+    """
 
     rel: int
     child: Plan
     calls: tuple[WindowCall, ...]
+    presorted: tuple[Expr, ...] = ()
+    run_condition: Expr | None = None
 
 
 @immutable
@@ -515,13 +523,14 @@ class LimitWithTies(Plan):
 
 @immutable
 class SetOperation(Plan):
-    """UNION, INTERSECT or EXCEPT; `every` is ALL."""
+    """UNION, INTERSECT or EXCEPT; `every` is ALL. A UNION with an `order` merges inputs that have this order."""
 
     op: str
     every: bool
     left: Plan
     right: Plan
     columns: tuple[OutputColumn, ...]
+    order: tuple[OrderColumn, ...] = ()
 
 
 @immutable
@@ -664,6 +673,22 @@ def provided_rels(plan: Plan) -> frozenset[int]:
         case Join(left=left, right=right):
             return provided_rels(left) | provided_rels(right)
     return frozenset()
+
+
+def leading_relation(plan: Plan) -> Plan:
+    """The node whose rows a stream follows, one after the other."""
+    while True:
+        match plan:
+            case Filter(child=child) | ProjectSet(child=child) | Join(kind="inner" | "left", left=child):
+                plan = child
+            case _:
+                return plan
+
+
+def leading_scan(plan: Plan) -> Scan | None:
+    """The `leading_relation` of a stream, if it is a table."""
+    first = leading_relation(plan)
+    return first if isinstance(first, Scan) else None
 
 
 def used_rels(value: Any) -> set[int]:
