@@ -98,7 +98,8 @@ class TargetRows:
         """Lines that define a `Recheck`. For MERGE, a row that no longer matches leads to WHEN NOT MATCHED."""
         module, target, is_merge = self._module, self._frame.env[scan.rel], isinstance(self._change, Merge)
         body = Frame(module, [f"{self._item} = item"], dict(self._frame.env))
-        if_deleted = f"{target} = {module.bind('NULLS', (None,) * scan.width)}" if is_merge else "return None"
+        keeps_source = isinstance(self._change, Merge) and not all(when.matched for when in self._change.whens)
+        if_deleted = f"{target} = {module.bind('NULLS', (None,) * scan.width)}" if keeps_source else "return None"
         body.lines += ["if row is None:", f"    {if_deleted}", "else:", f"    {target} = row{' + (key,)' * scan.keyed}"]
         test = recheck(self._streams, self._change.source, body)
         if is_merge:

@@ -27,7 +27,7 @@ def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
     whens = tuple(_when(changes, when, scope if when.match == "matched" else source_scope) for when in node.whens)
     for when in whens:
         context.require(changes.table, "SELECT" if when.action == "nothing" else when.action.upper())
-    plan = Join("left", source, changes.scan, condition)
+    plan = Join("inner" if all(when.matched for when in whens) else "left", source, changes.scan, condition)
     merge = Merge(changes.row, plan, changes.target.rel, key_of(changes.target), whens)
     return changes.with_triggers(merge, [one for when in node.whens for one in when.assignments])
 

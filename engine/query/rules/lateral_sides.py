@@ -1,0 +1,73 @@
+"""Moves join conditions into a right side that is a nested join or a subquery, so that it runs for each left row.
+
+In ``a LEFT JOIN (b JOIN c ON ...) ON b.x = a.x``, an index on ``b.x`` then finds the few rows that are needed. The same
+holds for a grouped view that is joined by its key. Every table that receives a condition must have an index for it, so
+that a wrong estimate of the left rows cannot cause a scan for each of them.
+
+A side that locks rows or calls a volatile function must run once, and is never changed.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import Derived, Filter, Plan, Scan, holds_plan, provided_rels, used_rels, walk
+from exdbsql.engine.query.ir.volatility import has_effects, needs_guard
+from exdbsql.engine.query.rules.access_paths import best_path
+from exdbsql.engine.query.rules.common import Rule, Statistics
+from exdbsql.engine.query.rules.costs import cost
+from exdbsql.engine.query.rules.join_graph import inputs_in_tree
+from exdbsql.engine.query.rules.pushdown import push
+
+LATERAL_CALL: Final = 150.0
+"""The cost of starting a lateral side."""
+
+_MOST_TABLES: Final = 12
+"""Nested sides are planned again at each level, so larger ones would take too long."""
+
+
+class LateralSide(NamedTuple):
+    """A right side that reads the left row, the conditions that its join still tests, and the cost of one run."""
+
+    right: Plan
+    conditions: tuple[Expr, ...]
+    cost: float
+
+
+def lateral_side(
+    right: Plan, conditions: tuple[Expr, ...], left_rels: frozenset[int], statistics: Statistics, replan: Rule
+) -> LateralSide | None:
+    """The lateral form of a right side, or None if it has none that uses indexes."""
+    own = provided_rels(right)
+    moved = [one for one in conditions if used_rels(one) & own and not (needs_guard(one) or holds_plan(one))]
+    if not moved or not 0 < len(_scans(right)) <= _MOST_TABLES or has_effects(right):
+        return None
+    if inputs_in_tree(right):
+        side, conditions = push(right, moved), tuple(one for one in conditions if one not in moved)
+    else:  # The join keeps its conditions, because a recheck after a lock wait does not run the subquery again.
+        side = _restricted(right, moved)
+    if not _uses_indexes(side, left_rels, statistics):
+        return None
+    side = replan(side, statistics)
+    return LateralSide(side, conditions, LATERAL_CALL + cost(side, statistics).total)
+
+
+def _restricted(side: Plan, conditions: list[Expr]) -> Plan:
+    match side:
+        case Filter(is_one_time=False):
+            return replace(side, child=_restricted(side.child, conditions))
+        case Derived():
+            return side
+    return side
+
+
+def _scans(plan: Plan) -> list[Scan]:
+    return [node for node in walk(plan) if isinstance(node, Scan)]
+
+
+def _uses_indexes(side: Plan, left_rels: frozenset[int], statistics: Statistics) -> bool:
+    scans = [scan for scan in _scans(side) if used_rels(scan) & left_rels]
+    paths = (best_path(scan, statistics) if scan.access is None else None for scan in scans)
+    return bool(scans) and all(path is not None and used_rels(path.access) & left_rels for path in paths)
