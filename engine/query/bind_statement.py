@@ -17,11 +17,9 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
 from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated
-from exdbsql.engine.query.rules import optimise
+from exdbsql.engine.query.rules import flatten, is_enabled, optimise, single_use_tables, unused_outputs
 from exdbsql.engine.query.rules.common import Part
 from exdbsql.engine.query.rules.lock_check import keeping_locks
-from exdbsql.engine.query.rules.single_use_tables import merged_tables, without_single_use_tables
-from exdbsql.engine.query.rules.unused_outputs import without_unused_outputs
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
@@ -40,7 +38,7 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
     if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
         results = () if context.variables is None else context.variables.results
         plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None), results))
-        optimised = optimise(_pruned(plan, context), statistics)
+        optimised = optimise(_flattened(plan, context, statistics), statistics)
         if context.variables is not None and context.variables.variables.row_limit:
             optimised = without_needless_limit(optimised, database)
         bound = BoundStatement("select", query=keeping_locks(plan, optimised), columns=output_columns(plan))
@@ -89,23 +87,28 @@ def _with_changes(tree: syntax.Statement, context: StatementContext, statistics:
     else:
         assert isinstance(tree, syntax.Change)
         main = _change(tree, queries)
-    kept, main = merged_tables(collated, collate_statement(context, main, ctes))
+    kept, main = collated, collate_statement(context, main, ctes)
+    if is_enabled(single_use_tables.apply):
+        kept, main = single_use_tables.merged_tables(kept, main, context.new_rel)
     parts: list[tuple[int, Plan | Change]] = []
     for number, part in kept.items():
-        part = _pruned(part, context)
+        part = _flattened(part, context, statistics)
         parts.append((number, optimise(part, statistics) if isinstance(part, Plan) else _optimised(part, statistics)))
-    main = _pruned(main, context)
+    main = _flattened(main, context, statistics)
     if isinstance(main, Plan):
         return BoundStatement("select", optimise(main, statistics), None, output_columns(main), tuple(parts))
     columns = main.returning.columns if main.returning is not None else ()
     return BoundStatement(type(main).__name__.lower(), None, _optimised(main, statistics), columns, tuple(parts))
 
 
-def _pruned(part: Part, context: StatementContext) -> Part:
+def _flattened(part: Part, context: StatementContext, statistics: DatabaseStatistics) -> Part:
     """Apply the rules that must see all readers of a common table or subquery."""
     if not context.has_queries_in_from:
         return part
-    return keeping_locks(part, without_unused_outputs(without_single_use_tables(part)))
+    changed = single_use_tables.apply(part, context.new_rel) if is_enabled(single_use_tables.apply) else part
+    changed = unused_outputs.apply(changed) if is_enabled(unused_outputs.apply) else changed
+    changed = flatten.apply(changed, statistics) if is_enabled(flatten.apply) else changed
+    return keeping_locks(part, changed)
 
 
 def _change(node: syntax.Change, queries: QueryBinder) -> Change:

@@ -205,7 +205,7 @@ class AggregateCompiler:
         frame.lines += append_to_lists(self.module, clauses, groups, key, member)
 
     def _one_group(self, plan: Aggregate, clauses: list[str], member: str, pattern: str, frame: Frame) -> str:
-        source = clauses[0].split(" in ", 1)[1] if len(clauses) == 1 else ""
+        source = clauses[0].partition(" in ")[2] if len(clauses) == 1 and clauses[0].startswith("for ") else ""
         if source.isidentifier() and (pattern == "_" or clauses[0] == f"for {member} in {source}"):
             members = source
         else:

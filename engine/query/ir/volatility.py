@@ -143,12 +143,23 @@ def has_effects(value: Any) -> bool:
     return differs_per_call(value) or locks_rows(value)
 
 
+def may_move(value: Any) -> bool:
+    """Whether a rule may change how often a plan or an expression runs. Functions of the program may have effects."""
+    for item in walk(value):
+        if type(item) is Call and (item.volatility == "volatile" or item.template.startswith("own_")):
+            return False
+        if (type(item) is Limit and item.locks) or (type(item) in (Call, AggregateCall) and _is_volatile_routine(item)):
+            return False
+    return True
+
+
 def needs_guard(value: Any) -> bool:
     """Whether an expression acts, or is of a kind that other conditions protect: a division, a parse or a routine."""
-    return has_effects(value) or any(isinstance(item, Call) and _rejects_values(item) for item in walk(value))
+    return has_effects(value) or any(isinstance(item, Call) and rejects_values(item) for item in walk(value))
 
 
-def _rejects_values(call: Call) -> bool:
+def rejects_values(call: Call) -> bool:
+    """Whether a call is a division by a column, a parse or a routine."""
     if call.name == "cast" and call.args and (source := call.args[0].type) and call.type:
         return (source.is_text or source.is_json) and not call.type.is_text
     if call.name in ("/", "%"):

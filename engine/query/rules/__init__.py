@@ -25,6 +25,7 @@ from exdbsql.engine.query.rules import (
     plain_exists,
     pushdown,
     subquery_filters,
+    subquery_limits,
     value_lists,
 )
 from exdbsql.engine.query.rules.common import Rule, Statistics
@@ -38,6 +39,7 @@ RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (one_time_filters.apply, (Filter, Join)),
     (pushdown.apply, (Filter, Join)),
     (subquery_filters.apply, (Derived,)),
+    (subquery_limits.apply, (Derived,)),
     (join_order.apply, (Join,)),
     (hashed_exists.apply, (Exists,)),
     (index_order.apply, (Sort, Aggregate, Limit)),

@@ -1,29 +1,41 @@
 """Pushes filters down to scans and join conditions.
 
 A filter above an outer join moves only into the non-nullable side. A left join condition that uses only the right side
-moves into that side. A filter that rejects null-extended rows turns a left join into an inner join.
+moves into that side. A filter or a condition of an upper join that rejects null-extended rows reduces an outer join: a
+left join becomes an inner join, and a full join becomes a left or inner join.
+
+A filter passes GROUP BY and windows if it selects whole groups (`group_conditions`). It passes the set functions of a
+select list if it does not read their results.
 A volatile condition that reads no column of a join stays at that join, because it must run for each joined row.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 
-from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, InList, Logical, conjuncts
+from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Filter,
+    GroupingSets,
     Join,
     Plan,
+    ProjectSet,
     Scan,
+    Window,
     holds_plan,
     provided_rels,
     rewrite,
     used_rels,
 )
-from exdbsql.engine.query.ir.volatility import differs_per_call, differs_per_row, needs_guard
+from exdbsql.engine.query.ir.volatility import differs_per_call, differs_per_row, may_move
 from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.group_conditions import may_fail_by_row, selects_whole_groups
+from exdbsql.engine.query.rules.null_extension import rejects_nulls
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.types.sql_types import SqlType
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
@@ -58,30 +70,55 @@ def push(plan: Plan, conditions: list[Expr]) -> Plan:
             return push(plan.child, [*plan.conditions, *conditions])
         case Join(kind="inner"):
             return _push_inner(plan, conditions)
-        case Join(kind="left"):
-            return _push_left(plan, conditions)
-        case Aggregate(keys=(_, *_)) if needs_guard(plan.calls):
-            return _push_groups(plan, conditions)
+        case Join():
+            return _push_outer(plan, conditions)
+        case Aggregate(keys=(_, *_)) | GroupingSets():
+            return _push_below(plan, conditions, partial(_before_grouping, plan))
+        case Window():
+            return _push_below(plan, conditions, partial(_before_windows, plan))
+        case ProjectSet():
+            return _push_below(plan, conditions, partial(_before_set_functions, plan))
     return Filter(plan, _volatile_last(conditions))
 
 
-def _push_groups(plan: Aggregate, conditions: list[Expr]) -> Plan:
-    """Test conditions on the keys first, so that the aggregates neither act nor fail for the other groups."""
+def _push_below(
+    plan: Aggregate | GroupingSets | Window | ProjectSet, conditions: list[Expr], restate: Callable[[Expr], Expr | None]
+) -> Plan:
+    """Push the conditions that `restate` can express over the input of a node."""
+    moved = [restate(condition) for condition in conditions]
+    late = [condition for condition, early in zip(conditions, moved, strict=True) if early is None]
+    plan = replace(plan, child=push(plan.child, [early for early in moved if early is not None]))
+    return Filter(plan, _volatile_last(late)) if late else plan
+
+
+def _before_grouping(plan: Aggregate | GroupingSets, condition: Expr) -> Expr | None:
+    """Only the keys of all grouping sets count. An empty set has a row even without input, so nothing passes it."""
+    shared = set(range(len(plan.keys))).intersection(*(plan.sets if isinstance(plan, GroupingSets) else ()))
 
     def key(expr: Expr) -> Expr | None:
-        if isinstance(expr, Column) and expr.rel == plan.rel and expr.index < len(plan.keys):
-            return plan.keys[expr.index]
+        if isinstance(expr, Column) and expr.rel == plan.rel and expr.index in shared:
+            return None if holds_plan(plan.keys[expr.index]) else plan.keys[expr.index]
         return None
 
-    early, late = [], []
-    for condition in conditions:
-        moved = rewrite(condition, key)
-        if plan.rel in used_rels(moved) or holds_plan(moved) or needs_guard(moved):
-            late.append(condition)
-        else:
-            early.append(moved)
-    groups = replace(plan, child=push(plan.child, early))
-    return Filter(groups, _volatile_last(late)) if late else groups
+    def key_type(expr: Expr) -> SqlType | None:
+        return found.type if (found := key(expr)) else None
+
+    if not (shared and selects_whole_groups(condition, {plan.rel}, key_type)):
+        return None
+    moved: Expr = rewrite(condition, key)
+    is_safe = isinstance(plan.child, Scan) or not may_fail_by_row(moved, provided_rels(plan.child))
+    return moved if is_safe and may_move(moved) else None
+
+
+def _before_windows(plan: Window, condition: Expr) -> Expr | None:
+    def key_type(expr: Expr) -> SqlType | None:
+        return expr.type if all(expr in call.spec.partition for call in plan.calls) else None
+
+    return condition if selects_whole_groups(condition, provided_rels(plan), key_type) else None
+
+
+def _before_set_functions(plan: ProjectSet, condition: Expr) -> Expr | None:
+    return condition if plan.rel not in used_rels(condition) and may_move(condition) else None
 
 
 def _volatile_last(conditions: Sequence[Expr]) -> tuple[Expr, ...]:
@@ -106,17 +143,18 @@ def _push_inner(plan: Join, conditions: list[Expr]) -> Plan:
             both.append(condition)
     return replace(
         plan,
-        left=push(plan.left, left),
-        right=push(plan.right, right),
+        left=push(_reduced(plan.left, both), left),
+        right=push(_reduced(plan.right, both), right),
         conditions=_volatile_last((*plan.conditions, *both)),
     )
 
 
-def _push_left(plan: Join, conditions: list[Expr]) -> Plan:
+def _push_outer(plan: Join, conditions: list[Expr]) -> Plan:
+    if (reduced := _reduced(plan, conditions)) is not plan:
+        return push(reduced, conditions)
+    if plan.kind == "full":
+        return Filter(plan, _volatile_last(conditions))
     right_rels = provided_rels(plan.right)
-    if any(_rejects_nulls(c, right_rels) for c in conditions):
-        inner = replace(plan, kind="inner", conditions=())
-        return push(inner, [*plan.conditions, *conditions])
     left = [c for c in conditions if not used_rels(c) & right_rels]
     rest = [c for c in conditions if used_rels(c) & right_rels]
     pushed: Plan = replace(plan, left=push(plan.left, left))
@@ -128,15 +166,28 @@ def _into_right(plan: Join) -> Plan:
     parts = [p for c in plan.conditions for p in conjuncts(c)]
     right = [c for c in parts if not (used_rels(c) & left_rels or _stays_at(plan, c))]
     rest = tuple(c for c in parts if c not in right)
-    return replace(plan, right=push(plan.right, right), conditions=rest)
+    return replace(plan, right=push(_reduced(plan.right, rest), right), conditions=rest)
 
 
-def _rejects_nulls(condition: Expr, rels: frozenset[int]) -> bool:
-    """Whether the condition cannot be true for a row whose `rels` are all NULL: a comparison with a bare column."""
-    if isinstance(condition, Compare):
-        return any(isinstance(s, Column) and s.rel in rels for s in (condition.left, condition.right))
-    if isinstance(condition, InList):
-        return isinstance(condition.arg, Column) and condition.arg.rel in rels
-    if isinstance(condition, Logical) and condition.op == "and":
-        return any(_rejects_nulls(a, rels) for a in condition.args)
-    return False
+@recursive
+def _reduced(plan: Plan, conditions: Sequence[Expr]) -> Plan:
+    """Reduce the outer joins of a stream, of which only the rows that meet `conditions` matter."""
+    if isinstance(plan, Filter) and (child := _reduced(plan.child, conditions)) is not plan.child:
+        return replace(plan, child=child) if plan.is_one_time else push(child, list(plan.conditions))
+    if not (conditions and isinstance(plan, Join)):
+        return plan
+
+    def is_required(side: Plan) -> bool:
+        rels = provided_rels(side)
+        return any(rejects_nulls(condition, rels) for condition in conditions)
+
+    if plan.kind == "full":
+        for left, right in ((plan.left, plan.right), (plan.right, plan.left)):
+            if is_required(left):
+                return _reduced(_into_right(Join("left", left, right, plan.conditions)), conditions)
+        return plan
+    if plan.kind == "left" and is_required(plan.right):
+        return _reduced(push(replace(plan, kind="inner", conditions=()), list(plan.conditions)), conditions)
+    left = _reduced(plan.left, conditions)
+    right = _reduced(plan.right, conditions) if plan.kind == "inner" else plan.right
+    return plan if left is plan.left and right is plan.right else replace(plan, left=left, right=right)

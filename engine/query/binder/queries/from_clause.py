@@ -126,11 +126,8 @@ class FromBinder:
 
     def _view(self, view: View, alias: str, rel: int, node: syntax.TableRef) -> Plan:
         """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""
-        query = view.query
-        if (view.name, "security_barrier") in self.context.dictionary.access.view_options:
-            query = f"SELECT * FROM ({query}) AS barrier OFFSET 0"  # No condition moves below an OFFSET.
         inherited = self._inherited(alias, is_view=True)
-        inner, plan = self.queries.bind_text(query, rel, inherited)
+        inner, plan = self.queries.bind_text(view.query, rel, inherited)
         self.context.take_over(inner, view)
         locked_tables(self.context).extend(locked_tables(inner))
         if inherited is not None:
@@ -141,7 +138,8 @@ class FromBinder:
         source = self.add(node, alias, rel, columns)
         source.row_type = type_of_view(view, columns)
         source.schemas, source.origins = schemas_of(view), _own_columns(class_oid(view.name), source)
-        return Derived(rel, plan, alias, len(output_columns(plan)))
+        is_barrier = (view.name, "security_barrier") in self.context.dictionary.access.view_options
+        return Derived(rel, plan, alias, len(output_columns(plan)), is_barrier=is_barrier)
 
     def _derived(self, node: syntax.DerivedTable) -> Plan:
         name = node.alias and node.alias.name
