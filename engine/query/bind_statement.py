@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.binder.changes.dml import ChangeBinder
 from exdbsql.engine.query.binder.changes.merge import bind_merge
 from exdbsql.engine.query.binder.queries.limits import without_needless_limit
@@ -29,9 +28,8 @@ from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.syntax import nodes as syntax
 
 
-def bind_statement(tree: syntax.Statement, context: StatementContext, database: Catalog) -> BoundStatement:
+def bind_statement(tree: syntax.Statement, context: StatementContext, statistics: DatabaseStatistics) -> BoundStatement:
     """The bound and optimised statement. Raises RecursionError if it is nested too deeply; see `nesting.deeply`."""
-    statistics = DatabaseStatistics(database, context)
     if isinstance(tree, syntax.ProcedureCall):
         return _procedure_call(tree.call, context)
     parts = [cte.statement for cte in tree.with_.tables] if tree.with_ else []
@@ -40,7 +38,7 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
         plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None), results))
         optimised = optimise(_flattened(plan, context, statistics), statistics)
         if context.variables is not None and context.variables.variables.row_limit:
-            optimised = without_needless_limit(optimised, database)
+            optimised = without_needless_limit(optimised, statistics.database)
         bound = BoundStatement("select", query=keeping_locks(plan, optimised), columns=output_columns(plan))
     else:
         bound = _with_changes(tree, context, statistics)

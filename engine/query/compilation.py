@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import partial
 from sys import getsizeof
-from typing import Any, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.ddl.table_locks import locks_of_change
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -17,19 +17,20 @@ from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.change_steps import assigned_columns
 from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
-from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
+from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_binding, compile_read
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
-from exdbsql.engine.query.ir.plan import OutputColumn
+from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InArray, InList, InSubquery
+from exdbsql.engine.query.ir.plan import Join, Limit, OutputColumn, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects, volatile_functions
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.lexical import Literal, find_literals
 from exdbsql.engine.query.parser.literal_lists import Layout
 from exdbsql.engine.query.parser.nesting import deeply
-from exdbsql.engine.query.prepared import Bound, PreparedStatement, ResultColumn
-from exdbsql.engine.query.replanning import ReplanningFunction, Run, depends_on_sizes
+from exdbsql.engine.query.prepared import Bound, FreshPlan, PreparedStatement, ResultColumn
+from exdbsql.engine.query.questions import Execution
 from exdbsql.engine.query.rules.streaming import bounding_tables, may_stream, unbounded_columns
 from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -37,20 +38,24 @@ from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, gener
 from exdbsql.engine.query.semantics.parameters import converter
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.variables import VariableUses
-from exdbsql.engine.query.short_statements import is_restartable, is_short, sequence_demand
+from exdbsql.engine.query.short_statements import has_few_rows, is_restartable, is_short, sequence_demand
+from exdbsql.engine.query.statistics import DatabaseStatistics
 from exdbsql.engine.query.templates import Template
+from exdbsql.engine.query.variants import Asked, Run, Variant, Variants, size_of_questions
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names, SearchPath, looked_up
 from exdbsql.schema.model.table import Table, TableKind
-from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
+from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
 
 T = TypeVar("T")
 
 Given = ParameterTypes | VariableUses
 """What decides the types of a statement's parameters, besides their context."""
+
+_DECIDED_BY_SIZES: Final = frozenset((Join, Limit, Exists, HasMatch, InList, InArray, InSubquery))
 
 
 class Source(NamedTuple):
@@ -62,12 +67,20 @@ class Source(NamedTuple):
     values: Sequence[Any] = ()
 
 
+class _Planned(NamedTuple):
+    placeholders: Placeholders
+    context: StatementContext
+    bound: BoundStatement
+    statistics: DatabaseStatistics
+
+
 class PlanOwner(Protocol):
     """What a statement needs of its planner to compile further forms."""
 
     path: SearchPath
     catalog: Catalog
     user_functions: UserFunctions
+    make_room: Callable[[int], None]
 
     def prepare_typed(
         self, dependencies: PlanDependencies, dictionary: Dictionary, sql: str, types: ParameterTypes
@@ -83,39 +96,31 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
     names: set[str] = set()
     token = looked_up.set(names)
     try:
-        parsed, context, bound = _bound(source, states.definitions, states.names, planner)
+        planned = _plan(source, states.definitions, states.names, planner, None)
     finally:
         looked_up.reset(token)
+    placeholders, context, bound, statistics = planned
     if not literal_lists.are_bound(context):
         return None
     dependencies = PlanDependencies(states, names.union(context.tables), _changed(bound))
     # The statement may outlive these definitions, so it must not refer to them.
     database = dependencies.definitions
-    if_valid = partial(planner.while_valid, dependencies)
-    function = compile_statement(bound, database)
     count = len(context.literals)
-    call, stores = function.call, list(map(database.table, context.tables))
-    stream: Callable[[], Run | None] = partial(_stream, bound, database)
-    on_demand: Callable[[], Run | None] = partial(_on_demand, bound, database)
-    if depends_on_sizes(bound):
-
-        def replanned(form: Callable[[BoundStatement, Catalog], Run | None]) -> Callable[[], Run | None]:
-            return partial(deeply, partial(if_valid, partial(_replanned, form, source, database, planner)))
-
-        call = ReplanningFunction(call, stores, replanned(_function))
-        stream = partial(call.sibling, stream, replanned(_stream))
-        on_demand = partial(call.sibling, on_demand, replanned(_on_demand))
-
-    def fast_path(compiled: Callable[..., T | None], *arguments: Any) -> Lazy[T]:
-        return Lazy(partial(if_valid, partial(compiled, *arguments)))
-
+    compiler = _VariantCompiler(source, dependencies, planner, _pinned(source, context), _types(context))
+    fast_path, first, variants = compiler.lazy, compiler.compile(planned), None
+    call, read, stream = first.call, first.read, first.stream
+    if _has_variants(planned):
+        stores = list(map(database.table, context.tables))
+        variants = Variants(first, statistics.asked, stores, compiler.replan, planner.make_room)
+        call, stream = variants.call, fast_path(_stream_of_variants, variants, bound, database)
+        read = fast_path(_read_of_variants, variants, placeholders, context.slots, count, database)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     calls_volatile = any(routine.volatility == "volatile" for routine in routines)
     returns_rows = bound.query is not None or bound.columns
     statement = PreparedStatement(
         kind=bound.kind,
         columns=tuple(map(_result_column, bound.columns)) if returns_rows else None,
-        parameters=parsed.placeholders,
+        parameters=placeholders,
         listing=partial(_listing, bound, database),
         explanation=Lazy(partial(plan_lines, bound, database.dictionary)),
         writes=bool(bound.changes or locked_tables(context) or calls_volatile),
@@ -133,9 +138,9 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         slots=tuple(context.slots[count:]),
         prepare_typed=partial(planner.prepare_typed, dependencies),
         call=with_row_locks(call) if locked_tables(context) else call,
-        read=fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, database),
-        stream=fast_path(stream),
-        on_demand=fast_path(on_demand),
+        read=read,
+        stream=stream,
+        on_demand=fast_path(_on_demand, first, variants, database),
         bounding_stores=fast_path(_bounding_stores, bound, database),
         unbounded_columns=Lazy(partial(unbounded_columns, bound)),
         table_locks=Lazy(
@@ -145,18 +150,95 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         is_restartable=Lazy(partial(is_restartable, bound)),
         sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
         is_short=Lazy(partial(is_short, bound, database.dictionary)),
-        size_bytes=_plan_bytes(
-            source.text, function.length, len(context.slots) + len(source.values) + len(bound.columns)
-        ),
+        size_bytes=first.size_bytes + (size_of_questions(statistics.asked) if variants else 0),
+        variants=variants,
+        plan_for=compiler.fresh_plan,
     )
-    literals = context.slots[: count - (source.layout.collection_count if source.layout else 0)]
-    pinned = {at for at, slot in enumerate(literals) if slot.pinned or not slot.is_expression}
-    return Template(statement, context.readers(), pinned)
+    return Template(statement, context.readers(), compiler.pinned)
 
 
-def _bound(
-    source: Source, database: Catalog, visible: Names, planner: PlanOwner
-) -> tuple[ParsedStatement, StatementContext, BoundStatement]:
+def _has_variants(planned: _Planned) -> bool:
+    """Whether other answers could give a better plan. None is better than lookups of a few unique keys."""
+    statistics = planned.statistics
+    if not statistics.asked or not planned.context.tables:
+        return False
+    bound = planned.bound
+    parts = evaluated_parts(bound) if bound.changes else bound.query
+    has_choice = statistics.has_choice or not _DECIDED_BY_SIZES.isdisjoint(map(type, walk(parts)))
+    return has_choice and not has_few_rows(parts, statistics.database.dictionary)
+
+
+class _VariantCompiler(NamedTuple):
+    """Compiles the plans of a statement. All take the parameter tuple of the first, which has these `types`."""
+
+    source: Source
+    dependencies: PlanDependencies
+    planner: PlanOwner
+    pinned: set[int]
+    types: list[Any]
+
+    def lazy(self, compiled: Callable[..., T | None], *arguments: Any) -> Lazy[T]:
+        """A part that is compiled on first use, unless the statement is outdated by then."""
+        return Lazy(partial(self.planner.while_valid, self.dependencies, partial(compiled, *arguments)))
+
+    def compile(self, planned: _Planned) -> Variant:
+        """Generate the general form of a plan."""
+        (placeholders, context, bound, _), database = planned, self.dependencies.definitions
+        function = compile_statement(bound, database)
+        values = len(context.slots) + len(self.source.values) + len(bound.columns)
+        return Variant(
+            bound,
+            function.call,
+            self.lazy(_read_fast_path, bound, placeholders, context.slots, len(context.literals), database),
+            self.lazy(_stream, bound, database),
+            self.lazy(compile_on_demand, bound, database),
+            _plan_bytes(self.source.text, function.length, values),
+        )
+
+    def replan(self, execution: Execution | None, known: Sequence[Variant]) -> tuple[Variant, Asked] | None:
+        """See `variants.Replan`."""
+
+        def variant() -> tuple[Variant, Asked] | None:
+            if (planned := self._plan(execution) or self._plan(None)) is None:
+                return None
+            same = next((one for one in known if one.bound == planned.bound), None)
+            return same or self.compile(planned), planned.statistics.asked
+
+        return self.lazy(variant).get()
+
+    def fresh_plan(self, execution: Execution | None) -> FreshPlan:
+        """See `PreparedStatement.plan_for`."""
+        database = self.dependencies.definitions
+        names = Names(database.dictionary, self.planner.path)
+        planned = deeply(lambda: self._plan(execution) or _plan(self.source, database, names, self.planner, None))
+        function = deeply(partial(compile_statement, planned.bound, database))
+        call = with_row_locks(function.call) if locked_tables(planned.context) else function.call
+        return FreshPlan(planned.bound, planned.statistics, call, partial(deeply, function.listing))
+
+    def _plan(self, execution: Execution | None) -> _Planned | None:
+        """None if the plan would depend on a literal in which the texts of this statement may differ."""
+        source, database = self.source, self.dependencies.definitions
+        try:
+            planned = _plan(source, database, Names(database.dictionary, self.planner.path), self.planner, execution)
+        except (ProgrammingError, DataError):  # It may quote a literal of another session's text.
+            return None
+        context = planned.context
+        is_shared = literal_lists.are_bound(context) and _pinned(source, context) <= self.pinned
+        return planned if is_shared and _types(context) == self.types else None
+
+
+def _pinned(source: Source, context: StatementContext) -> set[int]:
+    literals = context.slots[: len(context.literals) - (source.layout.collection_count if source.layout else 0)]
+    return {at for at, slot in enumerate(literals) if slot.pinned or not slot.is_expression}
+
+
+def _types(context: StatementContext) -> list[Any]:
+    return [slot.type for slot in context.slots]
+
+
+def _plan(
+    source: Source, database: Catalog, visible: Names, planner: PlanOwner, execution: Execution | None
+) -> _Planned:
     text, given, layout, values = source
     parsed = parse_statement(text, in_routine=isinstance(given, VariableUses))
     if isinstance(given, VariableUses):
@@ -169,23 +251,12 @@ def _bound(
         for slot, t in zip(context.slots[len(literals) :], given, strict=False):
             slot.type, slot.given = t, t is not None
     context.functions, context.aggregates = planner.user_functions.functions, planner.user_functions.aggregates
+    statistics = DatabaseStatistics(database, context, execution)
     try:
-        return parsed, context, bind_statement(parsed.tree, context, database)
+        return _Planned(parsed.placeholders, context, bind_statement(parsed.tree, context, statistics), statistics)
     except ProgrammingError as error:
         error._table_ids = tuple(table.id for table in context.tables.values())
         raise
-
-
-def _replanned(
-    form: Callable[[BoundStatement, Catalog], Run | None], source: Source, database: Catalog, planner: PlanOwner
-) -> Run | None:
-    """A form of the statement, planned for the present sizes of its tables."""
-    _, context, bound = _bound(source, database, Names(database.dictionary, planner.path), planner)
-    return form(bound, database) if literal_lists.are_bound(context) else None
-
-
-def _function(bound: BoundStatement, database: Catalog) -> Run:
-    return compile_statement(bound, database).call
 
 
 def _listing(bound: BoundStatement, database: Catalog) -> str:
@@ -203,9 +274,20 @@ def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
     return run and with_shortest_reals(run, [column.type for column in bound.columns], is_lazy=True)
 
 
-def _on_demand(bound: BoundStatement, database: Catalog) -> Run | None:
+def _stream_of_variants(variants: Variants, bound: BoundStatement, database: Catalog) -> Run | None:
+    return variants.stream if may_stream(bound, database.dictionary) else None
+
+
+def _read_of_variants(variants: Variants, *arguments: Any) -> ReadFastPath | None:
+    bind = compile_binding(*arguments)
+    return None if bind is None else partial(variants.read, bind)
+
+
+def _on_demand(first: Variant, variants: Variants | None, database: Catalog) -> Run | None:
+    bound = first.bound
     acts = bound.kind == "select" and not bound.tables and has_effects(bound.query)
-    return compile_on_demand(bound, database) if acts and not may_stream(bound, database.dictionary) else None
+    run = first.on_demand.get() if acts and not may_stream(bound, database.dictionary) else None
+    return partial(variants.on_demand, run) if run and variants else run
 
 
 def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[TableStore] | None:

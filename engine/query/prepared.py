@@ -13,13 +13,16 @@ from exdbsql.engine.query.batches import Batch
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Origin
+from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.nesting import deeply
-from exdbsql.engine.query.replanning import Run
+from exdbsql.engine.query.questions import Execution
+from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.semantics.context import Slot
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, groups_to_try
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
+from exdbsql.engine.query.variants import Run, Variants
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import TableLocks
@@ -43,6 +46,15 @@ class ResultColumn:
     origin: Origin | None = None
 
 
+class FreshPlan(NamedTuple):
+    """A plan for EXPLAIN, with the statistics that it was chosen by."""
+
+    bound: BoundStatement
+    statistics: Statistics
+    call: Run
+    listing: Callable[[], str]
+
+
 @dataclass(frozen=True, slots=True, weakref_slot=True)
 class PreparedStatement:
     """A statement ready to run, any number of times, with any transaction of its database.
@@ -63,7 +75,7 @@ class PreparedStatement:
         generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
         prepare_typed: plans a text with given parameter types, for a dictionary under which this plan is valid.
         read: the fast path of a small query.
-        stream: the streaming form of a query, which returns an iterator.
+        stream: the streaming form of a query, which returns an iterator, or None if this execution must run whole.
         on_demand: the same for a query with effects. An `OpenQuery` runs it.
         bounding_stores: for a query, tables whose cross product is about as large as its result at most.
         unbounded_columns: for a query, the positions at which it may build values of any size.
@@ -77,7 +89,9 @@ class PreparedStatement:
         calls_volatile: whether one of these is volatile. It then `writes`, although `written_table` may be None.
         procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
         sample: the statement whose plan it runs, if it stands for one length of a list of parameters.
-        size_bytes: an estimate of the memory that it takes.
+        size_bytes: an estimate of the memory that it takes, without further variants.
+        variants: its plans, if they depend on values or on the contents of tables.
+        plan_for: plans it anew for an execution, or for any values. Nothing is cached.
     """
 
     kind: str
@@ -112,6 +126,8 @@ class PreparedStatement:
     calls_volatile: bool = False
     procedure: RoutineCall | None = None
     sample: PreparedStatement | None = field(repr=False, default=None)
+    variants: Variants | None = field(repr=False, default=None)
+    plan_for: Callable[[Execution | None], FreshPlan] | None = field(repr=False, default=None)
 
     @property
     def source(self) -> str:

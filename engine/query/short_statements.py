@@ -106,11 +106,11 @@ def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
         return False
     change = bound.change
     if change is None:
-        return bound.query is not None and _has_few_rows(bound.query, dictionary) and _is_quick(bound.query)
+        return bound.query is not None and has_few_rows(bound.query, dictionary) and _is_quick(bound.query)
     if not isinstance(change, (Insert, Update, Delete)) or _is_referred_to(change, dictionary):
         return False
     parts = tuple(_expressions(change, dictionary))
-    return _has_few_rows(parts, dictionary) and _is_quick(parts, dictionary)
+    return has_few_rows(parts, dictionary) and _is_quick(parts, dictionary)
 
 
 def sequence_demand(bound: BoundStatement, dictionary: Dictionary) -> dict[Sequence, int]:
@@ -148,7 +148,7 @@ def is_restartable(bound: BoundStatement) -> bool:
     return _is_quick(bound.query, calls=calls)
 
 
-def _has_few_rows(parts: Any, dictionary: Dictionary) -> bool:
+def has_few_rows(parts: Any, dictionary: Dictionary) -> bool:
     """Whether each scan finds at most one row, except for one short list of keys or VALUES."""
     has_list = False
     for part in walk(parts):

@@ -65,7 +65,7 @@ class DatabaseStatistics:
     Attributes:
         execution: the one that is planned. Without it, the plan is right for all values.
         asked: the questions so far, each with its answer.
-        has_choice: whether a rule has wanted a count, which a small table does not give.
+        has_choice: whether a rule has asked about values, even if the table was too small for an answer.
     """
 
     database: Catalog
@@ -100,10 +100,14 @@ class DatabaseStatistics:
             return None
         if (key := ("truth", condition)) not in self.asked:
             ask, answer = questions.truth(condition, self.database), None
-            if self.execution or not any(isinstance(part, (Param, ParamList, Call)) for part in walk(condition)):
+            has_values = any(isinstance(part, (Param, ParamList, Call)) for part in walk(condition))
+            if self.execution or not has_values:
                 with suppress(*UNANSWERED):
                     answer = ask(*self.execution or (None, {}, ()))
-            self.asked[key] = Question(ask, EXACT), answer
+            if answer is not None and not has_values:
+                return bool(answer)
+            reads_settings = any(isinstance(part, Call) and part.template != "{0}" for part in walk(condition))
+            self.asked[key], self.has_choice = (Question(ask, EXACT, reads_settings), answer), True
         found: bool | None = self.asked[key][1]
         return found
 
@@ -143,6 +147,7 @@ class DatabaseStatistics:
                 else:
                     answer = typical()
             found = self.asked[key] = question, answer
+            self.has_choice = True
         number: int | None = found[1]
         return number
 

@@ -9,8 +9,9 @@ from typing import Any
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.lexical import find_literals
 from exdbsql.engine.query.parser.literal_lists import Layout
-from exdbsql.engine.query.prepared import PreparedStatement
-from exdbsql.engine.query.replanning import Run
+from exdbsql.engine.query.prepared import FreshPlan, PreparedStatement
+from exdbsql.engine.query.questions import Execution
+from exdbsql.engine.query.variants import Run
 from exdbsql.schema.errors import Error
 from exdbsql.schema.syntax.parse import Placeholders
 
@@ -72,9 +73,15 @@ def _with_parameters(
     def arranging(run: Run | None) -> Any:
         return run and (lambda txn, values: run(txn, arrange(values)))
 
+    def plan_for(execution: Execution | None) -> FreshPlan:
+        assert sample.plan_for is not None
+        plan = sample.plan_for(execution and execution._replace(values=arrange(execution.values)))
+        return plan._replace(call=arranging(plan.call))
+
     return replace(
         sample,
         sample=sample,
+        plan_for=plan_for,
         parameters=Placeholders("numeric", count=len(numbers)),
         slots=tuple(sample.slots[number] for number in numbers),
         converters=tuple(sample.converters[number] for number in numbers),

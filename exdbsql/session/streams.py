@@ -22,7 +22,7 @@ from exdbsql.commands.result_rows import OnDemand
 from exdbsql.common.result import Row
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.open_query import OpenQuery
-from exdbsql.engine.query.replanning import Run
+from exdbsql.engine.query.variants import Run
 from exdbsql.engine.txn.detached_reads import SnapshotPin, reader_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
@@ -157,25 +157,31 @@ class Streams:
         """Run a query. Return all rows if they fit into one batch, or if the query has no streaming form."""
         # A transaction changes the tables of its own DDL in place.
         is_whole = transaction.catalog is not None or _is_small(planned, transaction)
+        outcome: list[Row] | RowStream | None
         if is_whole or (run := planned.statement.stream.get()) is None:
-            batch: list[Row] = planned.run(transaction, values)
-            return batch
-        if type(getcontext()) is NumericContext:
-            return self._start(planned, run, transaction, values)
-        outcome: list[Row] | RowStream = self._guard.in_own_context(self._start, planned, run, transaction, values)
-        return outcome
+            outcome = None
+        elif type(getcontext()) is NumericContext:
+            outcome = self._start(planned, run, transaction, values)
+        else:
+            outcome = self._guard.in_own_context(self._start, planned, run, transaction, values)
+        return planned.run(transaction, values) if outcome is None else outcome
 
     def _start(
         self, planned: PlannedStatement, run: Run, transaction: Transaction, values: Any
-    ) -> list[Row] | RowStream:
+    ) -> list[Row] | RowStream | None:
         if transaction.by_table and any(store.name in planned.tables for store in transaction.by_table):
             # A reader copies the writes. That would make a long transaction with many small queries quadratic.
-            batch, has_more = _take_batch(iter(run(transaction, values)), planned)
+            if (rows := run(transaction, values)) is None:
+                return None
+            batch, has_more = _take_batch(iter(rows), planned)
             if not has_more:
                 return batch
         reader = reader_of(transaction, planned.tables)
-        rows = iter(run(reader, values))
+        rows = run(reader, values)
         transaction.began_at = reader.began_at
+        if rows is None:
+            return None
+        rows = iter(rows)
         batch, has_more = _take_batch(rows, planned)
         if not has_more:
             return batch

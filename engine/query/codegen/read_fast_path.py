@@ -70,10 +70,23 @@ def compile_read(
         body = _lookup_lines(plan, module) or _query_lines(plan, module)
     except NotShort:
         return None
-    lines = _parameter_lines(placeholders, literals, module)
-    if any(tests):
-        lines += [f"if not ({' and '.join(t for t in tests if t)}):", "    return None"]
+    lines = _parameter_lines(placeholders, literals, tests, module)
     return module.function("read", ["def read(literals, parameters, snapshot, own):", *indented(lines + body)])
+
+
+def compile_binding(
+    placeholders: Placeholders, slots: Sequence[Slot], literals: int, database: Catalog
+) -> Callable[[tuple[Any, ...], Any], tuple[Any, ...] | None] | None:
+    """A function that makes the parameter tuple of a fast path's arguments, or returns None if they need conversion."""
+    tests = [guard_of(slot, f"p{i}") for i, slot in enumerate(slots[literals:])]
+    if None in tests:
+        return None
+    if not tests:
+        return lambda literals, parameters: literals
+    module = Module(database)
+    lines = _parameter_lines(placeholders, 0, tests, module)
+    lines.append(f"return literals + ({''.join(f'p{i}, ' for i in range(len(tests)))})")
+    return module.common_function("bind", ["def bind(literals, parameters):", *indented(lines)])
 
 
 def _is_accepted(part: Any) -> bool:
@@ -139,7 +152,7 @@ def guard_of(slot: Slot, variable: str) -> str | None:
     return t.guard(variable)
 
 
-def _parameter_lines(placeholders: Placeholders, literals: int, module: Module) -> list[str]:
+def _parameter_lines(placeholders: Placeholders, literals: int, tests: list[str | None], module: Module) -> list[str]:
     """Lines that put parameters and literals into their variables, or return None if they do not match."""
     count = placeholders.count
     if placeholders.style == "named":
@@ -158,6 +171,8 @@ def _parameter_lines(placeholders: Placeholders, literals: int, module: Module) 
         lines = ["if parameters:", "    return None"]
     if literals:
         lines.append(f"{', '.join(f'p{i}' for i in range(literals))}, = literals")
+    if any(tests):
+        lines += [f"if not ({' and '.join(t for t in tests if t)}):", "    return None"]
     return lines
 
 

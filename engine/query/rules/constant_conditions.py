@@ -1,0 +1,180 @@
+"""Simplifies conditions and sort keys by those of their parts that depend only on parameters and literals.
+
+| Written | Becomes |
+|---|---|
+| ``$1 IS NULL OR a = $1`` | nothing, or ``a = $1`` |
+| ``CASE WHEN $1 THEN a = $2 ELSE true END`` | ``a = $2``, or nothing |
+| ``a = coalesce($1, a)`` | ``a IS NOT NULL``, or ``a = $1`` |
+| ``WHERE 1 = 0`` | a one-time filter |
+| ``ORDER BY CASE WHEN $1 = 'x' THEN a END`` | ``ORDER BY a``, or no order |
+
+The statement gets one plan variant for each combination of answers. As in PostgreSQL, an operand that a constant makes
+needless is not evaluated. A condition may lose the difference between FALSE and NULL, but a value must keep it. The
+select list is left alone, because it decides no access path.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from operator import is_
+from typing import Final
+
+from exdbsql.engine.query.ir.expressions import (
+    Call,
+    Case,
+    Coalesce,
+    Column,
+    Compare,
+    Const,
+    Expr,
+    IsDistinct,
+    IsNull,
+    IsTruth,
+    Logical,
+    Not,
+    Param,
+    conjuncts,
+    true,
+)
+from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Project, Sort, provided_rels, rewrite, used_rels, walk
+from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.types.sql_types import BOOLEAN
+
+_TRUE: Final = true()
+_FALSE: Final = Const(BOOLEAN, False, False)
+_CHOICES: Final = frozenset((Case, Coalesce))
+
+
+def apply(plan: Plan, statistics: Statistics) -> Plan:
+    """Rewrite WHERE, HAVING, ON and ORDER BY."""
+    if all(_changed(statistics, node) is node for node in walk(plan) if type(node) in (Filter, Join, Sort)):
+        return plan
+    changed: Plan = map_plans(plan, partial(_changed, statistics))
+    return changed
+
+
+def _changed(statistics: Statistics, node: Plan) -> Plan:
+    if isinstance(node, Sort):
+        return _sort(node, statistics)
+    if not isinstance(node, (Filter, Join)):
+        return node
+    parts = [_condition(one, statistics) for one in node.conditions]
+    if all(map(is_, parts, node.conditions)) or not provided_rels(node):
+        return node
+    kept = tuple(one for part in parts for one in conjuncts(part) if one != _TRUE)
+    if not kept and isinstance(node, Filter):
+        return node.child
+    return replace(node, conditions=(_FALSE,) if _FALSE in kept else kept)
+
+
+@recursive
+def _condition(expr: Expr, statistics: Statistics) -> Expr:
+    """A condition that is TRUE for the same rows."""
+    if isinstance(expr, Const):
+        return expr
+    classes = set(map(type, walk(expr)))
+    if Column not in classes and (known := statistics.truth(expr)) is not None:
+        return _TRUE if known else _FALSE
+    simpler = expr
+    match expr:
+        case Logical():
+            return _logical(expr, statistics)
+        case IsTruth(value=True, negated=False) | Coalesce(args=(_, Const(value=False))):
+            arg = expr.arg if isinstance(expr, IsTruth) else expr.args[0]
+            return expr if (inner := _condition(arg, statistics)) is arg else inner
+        case Not(arg=Logical(op=op, args=args)) if not all(map(used_rels, args)):
+            negated = tuple(map(_negated, args))
+            simpler = Logical(BOOLEAN, expr.nullable, "and" if op == "or" else "or", negated)
+        case Coalesce(args=(Compare() as test, Const(value=True))):
+            simpler = _unless_null(test, statistics) or expr
+        case IsTruth(arg=Compare() as test, value=False, negated=True):
+            simpler = _unless_null(test, statistics) or expr
+        case IsDistinct(negated=True, left=Column() as column, right=Param(nullable=True) as value):
+            if (is_null := _is_null(value, statistics)) is not None:
+                return _null_test(column) if is_null else Compare(BOOLEAN, True, "==", column, value)
+        case Compare(op="==" | "<=" | ">=", left=Column() as column) if expr.right == column:
+            return IsNull(BOOLEAN, False, column, True) if column.nullable else _TRUE
+        case _ if not classes.isdisjoint(_CHOICES):
+            simpler = _value(expr, statistics)
+    return expr if simpler is expr else _condition(simpler, statistics)
+
+
+def _logical(expr: Logical, statistics: Statistics) -> Expr:
+    args = []
+    for arg in expr.args:
+        simpler = _condition(arg, statistics)
+        if not isinstance(simpler, Const):
+            args.append(simpler)
+        elif bool(simpler.value) is (expr.op == "or"):
+            return _TRUE if simpler.value else _FALSE
+    if len(args) == len(expr.args) and all(map(is_, args, expr.args)):
+        return expr
+    if len(args) > 1:
+        return Logical(BOOLEAN, any(arg.nullable for arg in args), expr.op, tuple(args))
+    return args[0] if args else _FALSE if expr.op == "or" else _TRUE
+
+
+def _negated(expr: Expr) -> Expr:
+    if isinstance(expr, Compare) and expr.op == "!=":
+        return replace(expr, op="==")
+    return expr.arg if isinstance(expr, Not) else Not(BOOLEAN, expr.nullable, expr)
+
+
+def _unless_null(test: Compare, statistics: Statistics) -> Expr | None:
+    """A condition for "`test` is TRUE or NULL", if it is known whether its operands are NULL."""
+    nulls = [_is_null(side, statistics) for side in (test.left, test.right)]
+    return _TRUE if True in nulls else None if None in nulls else test
+
+
+def _null_test(expr: Expr) -> Expr:
+    return IsNull(BOOLEAN, False, expr, False)
+
+
+def _is_null(expr: Expr, statistics: Statistics) -> bool | None:
+    return statistics.truth(_null_test(expr)) if expr.nullable else False
+
+
+def _value(expr: Expr, statistics: Statistics) -> Expr:
+    """An equal expression in which CASE and COALESCE have lost the branches that are not taken."""
+    simpler: Expr = rewrite(expr, partial(_chosen, statistics))
+    return simpler
+
+
+@recursive
+def _chosen(statistics: Statistics, expr: Expr) -> Expr | None:
+    if not isinstance(expr, (Case, Coalesce)):
+        return None if isinstance(expr, (Call, Compare)) else expr
+    if not used_rels(expr):  # An index can look up its value as it is.
+        return expr
+    if isinstance(expr, Case):
+        for condition, result in (*expr.whens, (_TRUE, expr.default)):
+            if (holds := statistics.truth(condition)) is not False:
+                return _value(result, statistics) if holds else expr
+        return expr
+    for arg in expr.args[:-1]:
+        if used_rels(arg) or (is_null := _is_null(arg, statistics)) is None:
+            return expr
+        if not is_null:
+            return arg
+    return _value(expr.args[-1], statistics)
+
+
+def _sort(sort: Sort, statistics: Statistics) -> Plan:
+    project = sort.child
+    if not isinstance(project, Project) or sort.presorted:
+        return sort
+    exprs = list(project.exprs)
+    for key in sort.keys:
+        if type(exprs[key.index]) is not Column:
+            exprs[key.index] = _value(exprs[key.index], statistics)
+    if all(map(is_, exprs, project.exprs)):
+        return sort
+    keys = tuple(
+        replace(key, nullable=key.nullable and exprs[key.index].nullable)
+        for key in sort.keys
+        if not isinstance(exprs[key.index], (Const, Param))
+    )
+    project = replace(project, exprs=tuple(exprs))
+    return Sort(project, keys) if keys else project

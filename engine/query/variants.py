@@ -1,0 +1,183 @@
+"""Runs a statement with the plan that suits its values and the present contents of its tables.
+
+1. Planning records its `questions`. The first plan of a statement is right for all values.
+2. Before each execution, the statement answers these questions and rounds the answers to classes.
+3. If these answers are new, the statement is planned again with the values of that execution. The new *variant* may ask
+   further questions, so the variants are the leaves of a decision tree. Equal plans share their code.
+4. A full tree runs a *fallback* for new answers, which is right for all values. The tree starts over once the fallback
+   may have cost more than planning anew.
+
+A variant has parameters where the first plan has them. It keeps no value of the execution that it was planned for.
+Threads share a tree without a lock. A race can only plan a variant twice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
+from exdbsql.engine.query.ir.statements import BoundStatement
+from exdbsql.engine.query.lazy import Lazy
+from exdbsql.engine.query.questions import UNANSWERED, Buffers, Execution, Question, table_size
+
+Run = Callable[[Any, tuple[Any, ...]], Any]
+Asked = Mapping[Hashable, tuple[Question, Any]]
+
+MOST_VARIANTS: Final = 24
+_MOST_LEAVES: Final = 256
+_LEAF_BYTES: Final = 300
+_QUESTION_BYTES: Final = 3000
+_FALLBACK_ROWS: Final = 200_000
+"""Scanning so many rows takes about as long as filling a tree."""
+_ROWS_PER_RUN: Final = 100
+
+
+@dataclass(slots=True, eq=False)
+class Variant:
+    """One plan of a statement. `PreparedStatement` describes its forms."""
+
+    bound: BoundStatement
+    call: Run
+    read: Lazy[ReadFastPath]
+    stream: Lazy[Run]
+    on_demand: Lazy[Run]
+    size_bytes: int
+
+
+Replan = Callable[[Execution | None, Sequence[Variant]], tuple[Variant, Asked] | None]
+"""Plans an execution, and returns one of the given variants if that has the same plan. None if it cannot."""
+
+
+class _Decision:
+    """Some questions, and what follows from each combination of their rounded answers."""
+
+    __slots__ = ("branches", "keys", "questions", "reads_session")
+
+    def __init__(self, asked: Asked, variant: Variant) -> None:
+        self.keys = tuple(asked)
+        self.questions = [(question.ask, question.classes) for question, _ in asked.values()]
+        self.reads_session = any(question.reads_session for question, _ in asked.values())
+        answers = tuple(question.rounded(answer) for question, answer in asked.values())
+        self.branches: dict[tuple[int | None, ...], Any] = {answers: variant}
+
+    def answers(self, txn: Any, buffers: Buffers, values: Sequence[Any]) -> tuple[int | None, ...]:
+        found: tuple[int | None, ...] = ()
+        for ask, classes in self.questions:
+            try:
+                found += (classes[ask(txn, buffers, values).bit_length()],)
+            except UNANSWERED:
+                found += (None,)
+        return found
+
+
+class Variants:
+    """The plans of one statement.
+
+    Args:
+        first: the plan that is right for all values.
+        asked: its questions.
+        stores: the statement's tables.
+        replan: makes the other plans.
+        make_room: is told the bytes of each addition.
+
+    Attributes:
+        plans: the distinct variants.
+        added_bytes: the estimated memory of all but the first.
+    """
+
+    def __init__(
+        self,
+        first: Variant,
+        asked: Asked,
+        stores: Sequence[TableStore],
+        replan: Replan,
+        make_room: Callable[[int], None],
+    ) -> None:
+        self._first, self._stores, self._replan, self._make_room = first, stores, replan, make_room
+        self._root = _Decision(asked, first)
+        self._may_read = True
+        self._forget()
+
+    def _forget(self) -> None:
+        self.plans = [self._first]
+        self._fallback: Variant | None = None
+        self.added_bytes = self._leaves = self._fallback_rows = 0
+
+    def call(self, txn: Any, values: tuple[Any, ...]) -> Any:
+        """Run the statement."""
+        return self.choose(txn, values).call(txn, values)
+
+    def stream(self, txn: Any, values: tuple[Any, ...]) -> Any:
+        """Run the streaming form. Return None if the variant has none."""
+        run = self.choose(txn, values).stream.get()
+        return run and run(txn, values)
+
+    def on_demand(self, first: Run, txn: Any, values: tuple[Any, ...]) -> Any:
+        """Run the form for an `OpenQuery`. `first` is that of the first plan."""
+        return (self.choose(txn, values).on_demand.get() or first)(txn, values)
+
+    def read(self, bind: Callable[..., Any], literals: Any, parameters: Any, snapshot: int, own: Any) -> Any:
+        """Run the fast path of a known variant, or return None. It has no session, so it never plans."""
+        if not self._may_read or (values := bind(literals, parameters)) is None:
+            return None
+        node: Any = self._root
+        while type(node) is _Decision:
+            node = None if node.reads_session else node.branches.get(node.answers(None, own, values))
+        if node is None:
+            return None
+        if (read := node.read.get()) is None:
+            self._may_read = any(variant.read.get() for variant in self.plans)
+            return None
+        return read(literals, parameters, snapshot, own)
+
+    def choose(self, txn: Any, values: tuple[Any, ...]) -> Variant:
+        """The variant for an execution."""
+        node: Any = self._root
+        while type(node) is _Decision:
+            node = node.branches.get(node.answers(txn, txn.by_table, values))
+        return node or self._missing(Execution(txn, txn.by_table, values))
+
+    def _missing(self, execution: Execution) -> Variant:
+        if len(self.plans) >= MOST_VARIANTS or self._leaves >= _MOST_LEAVES:
+            self._fallback_rows += _ROWS_PER_RUN + sum(table_size(store)(*execution) for store in self._stores)
+            if self._fallback_rows < _FALLBACK_ROWS:
+                fallback = self._fallback = self._fallback or self._planned(None)[0]
+                return fallback
+            self._root.branches = {}
+            self._forget()
+        variant, asked = self._planned(execution)
+        self._insert(variant, dict(asked), execution)
+        return variant
+
+    def _planned(self, execution: Execution | None) -> tuple[Variant, Asked]:
+        variant, asked = self._replan(execution, self.plans) or (self._first, {})
+        if variant not in self.plans:
+            self.plans.append(variant)
+            self._may_read = True
+            self._grow(variant.size_bytes)
+        return variant, asked
+
+    def _insert(self, variant: Variant, asked: dict[Hashable, tuple[Question, Any]], execution: Execution) -> None:
+        """Add a leaf, below a decision on those questions that its path lacks."""
+        node: Any = self._root
+        while type(node) is _Decision:
+            branches, answers = node.branches, node.answers(*execution)
+            for key, answer in zip(node.keys, answers, strict=True):
+                if (own := asked.pop(key, None)) and own[0].rounded(own[1]) != answer:
+                    return  # The answer has changed since planning.
+            node = branches.get(answers)
+        branches[answers] = _Decision(asked, variant) if asked else variant
+        self._leaves += 1
+        self._grow(size_of_questions(asked))
+
+    def _grow(self, size_bytes: int) -> None:
+        self.added_bytes += size_bytes
+        self._make_room(size_bytes)
+
+
+def size_of_questions(asked: Asked) -> int:
+    """The estimated bytes of a leaf with these questions."""
+    return _LEAF_BYTES + _QUESTION_BYTES * len(asked)
