@@ -23,12 +23,14 @@ from exdbsql.engine.mvcc.definition_compiler import register_compiler
 from exdbsql.engine.query.bind_statement import result_columns
 from exdbsql.engine.query.compilation import Given, Source, compile_source
 from exdbsql.engine.query.definitions.compiler import COMPILER, view_resolver
+from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.parser.explain_options import ExplainOptions, as_document, read_explain
 from exdbsql.engine.query.parser.lexical import lift_literals
 from exdbsql.engine.query.parser.literal_lists import Layout, find_layout
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.prepared import Bound, PreparedStatement, ResultColumn
+from exdbsql.engine.query.questions import Execution
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
@@ -346,7 +348,14 @@ class _Plans:
             fresh = _Plans(self.database, self._planner, is_scratch=True)  # for the tables as they are now
             now, literals, *_ = fresh.prepare_any(text, types)
             parameters = literals + parameters[len(inner.literals) :]
-            shown = now.source.rstrip().split("\n") if options.python else now.explanation.get() or []
+            assert now.plan_for is not None
+            plan = now.plan_for(Execution(txn, txn.by_table, parameters))
+            dictionary = self.database.dictionary
+            shown = (
+                plan.listing().rstrip().split("\n")
+                if options.python
+                else deeply(lambda: plan_lines(plan.bound, dictionary))
+            )
             shown = list(map(without_prefixes, shown))
             if analyze:
                 shown = [*shown, *measured(now, txn, parameters, options.summary)]

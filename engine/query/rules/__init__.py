@@ -14,6 +14,7 @@ from exdbsql.engine.query.ir.plan import Aggregate, Derived, Filter, Join, Limit
 from exdbsql.engine.query.rules import (
     access_paths,
     common_conditions,
+    constant_conditions,
     hashed_exists,
     in_subqueries,
     index_joins,
@@ -32,6 +33,7 @@ from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.lock_check import keeping_locks
 
 RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
+    (constant_conditions.apply, (Filter, Join, Sort)),
     (common_conditions.apply, (Logical,)),
     (value_lists.apply, (Logical, Call, Quantified)),
     (plain_exists.apply, (Exists,)),

@@ -1,12 +1,12 @@
 """Separates the conditions that read no row of their query, which PostgreSQL calls a one-time filter.
 
 Such a filter runs first, and its input runs only if it holds. Where nothing could observe that order, the conditions
-stay ordinary ones, because a bare scan has faster forms.
+stay ordinary ones, because a bare scan has faster forms. `constant_conditions` then finds those that are false.
 """
 
 from dataclasses import replace
 
-from exdbsql.engine.query.ir.expressions import Expr, conjuncts, true
+from exdbsql.engine.query.ir.expressions import Const, Expr, conjuncts, true
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Derived,
@@ -46,17 +46,22 @@ def _changed(node: Plan) -> Plan:
             guards, rest = _divided(node)
             guarded = Filter(child, rest) if rest else child
             is_bare = isinstance(child, Scan) and not holds_plan(rest) and not (guards and needs_guard(rest))
-            if guards and (has_effects(node) or (not is_bare and is_observable(guarded))):
+            if guards and (_is_false(guards) or has_effects(node) or (not is_bare and is_observable(guarded))):
                 return _after_inner_guards(guarded, guards) or Filter(guarded, guards, is_one_time=True)
             if guards and rest:
                 return Filter(child, (*guards, *rest))
         case Join(kind="inner" | "left"):
             guards, rest = _divided(node)
-            if guards and not used_rels(guards) and (has_effects(node) or is_observable((node.left, node.right))):
+            matters = guards and (_is_false(guards) or has_effects(node) or is_observable((node.left, node.right)))
+            if matters and not used_rels(guards):
                 if node.kind == "inner":
                     return Filter(replace(node, conditions=rest), guards, is_one_time=True)
                 return replace(node, right=Filter(node.right, guards, is_one_time=True), conditions=rest)
     return node
+
+
+def _is_false(guards: tuple[Expr, ...]) -> bool:
+    return any(isinstance(guard, Const) and not guard.value for guard in guards)
 
 
 @recursive
