@@ -18,7 +18,6 @@ from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.change_steps import assigned_columns
 from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_binding, compile_read
-from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InArray, InList, InSubquery
@@ -122,7 +121,6 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         columns=tuple(map(_result_column, bound.columns)) if returns_rows else None,
         parameters=placeholders,
         listing=partial(_listing, bound, database),
-        explanation=Lazy(partial(plan_lines, bound, database.dictionary)),
         writes=bool(bound.changes or locked_tables(context) or calls_volatile),
         calls_routines=bool(routines) or bound.has_triggers,
         volatile_functions=Lazy(lambda: volatile_functions(evaluated_parts(bound))),

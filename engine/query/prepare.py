@@ -15,7 +15,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from time import perf_counter
 from typing import Any, Final, TypeVar
 
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force
@@ -23,27 +22,25 @@ from exdbsql.engine.mvcc.definition_compiler import register_compiler
 from exdbsql.engine.query.bind_statement import result_columns
 from exdbsql.engine.query.compilation import Given, Source, compile_source
 from exdbsql.engine.query.definitions.compiler import COMPILER, view_resolver
-from exdbsql.engine.query.explain import plan_lines
+from exdbsql.engine.query.explain.statement import explaining
 from exdbsql.engine.query.functions.user_functions import UserFunctions
-from exdbsql.engine.query.parser.explain_options import ExplainOptions, as_document, read_explain
+from exdbsql.engine.query.parser.explain_options import ExplainOptions, read_explain
 from exdbsql.engine.query.parser.lexical import lift_literals
 from exdbsql.engine.query.parser.literal_lists import Layout, find_layout
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.prepared import Bound, PreparedStatement, ResultColumn
-from exdbsql.engine.query.questions import Execution
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.query.templates import Template
 from exdbsql.engine.txn.routine_host import Variable, Variables
-from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.changes.view_dependencies import register_resolver
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
-from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
+from exdbsql.schema.types.sql_types import SqlType
 
 __all__ = ["Bound", "Planner", "PreparedStatement", "ResultColumn"]
 
@@ -186,19 +183,17 @@ class Planner:
 class _Plans:
     """The statements that were prepared for the definitions of one moment.
 
-    A scratch cache shares no plans with its planner.
-
     Attributes:
         database: these definitions.
         visible: their names under the planner's search path.
     """
 
-    def __init__(self, database: Catalog, planner: Planner, *, is_scratch: bool = False) -> None:
+    def __init__(self, database: Catalog, planner: Planner) -> None:
         self.database = database
         self.visible = Names(database.dictionary, planner.path)
         self._states = NameStates(database, self.visible)
         self._planner = planner
-        self._lasting: LastingShapes[Template] = LastingShapes() if is_scratch else planner.lasting
+        self._lasting: LastingShapes[Template] = planner.lasting
         self._texts: dict[str, Bound] = {}
         self._shapes: dict[ShapeKey, Shape[Template]] = {}
         self._list_shapes: dict[ShapeKey, Shape[Template]] = {}
@@ -340,62 +335,11 @@ class _Plans:
         return template
 
     def _explain(self, sql: str, options: ExplainOptions, types: Given) -> Bound:
-        analyze = options.analyze
-        text = " " * options.start + sql[options.start :]
-        inner = self.prepare_any(text, types)
-
-        def explained(txn: Any, parameters: tuple[Any, ...]) -> list[tuple[str]]:
-            fresh = _Plans(self.database, self._planner, is_scratch=True)  # for the tables as they are now
-            now, literals, *_ = fresh.prepare_any(text, types)
-            parameters = literals + parameters[len(inner.literals) :]
-            assert now.plan_for is not None
-            plan = now.plan_for(Execution(txn, txn.by_table, parameters))
-            dictionary = self.database.dictionary
-            shown = (
-                plan.listing().rstrip().split("\n")
-                if options.python
-                else deeply(lambda: plan_lines(plan.bound, dictionary))
-            )
-            shown = list(map(without_prefixes, shown))
-            if analyze:
-                shown = [*shown, *measured(now, txn, parameters, options.summary)]
-            return [(as_document(shown),)] if options.as_json else [(line,) for line in shown]
-
-        name = "PYTHON" if options.python else "QUERY PLAN"
-        statement = PreparedStatement(
-            kind="explain",
-            columns=(ResultColumn(name, JSON if options.as_json else TEXT),),
-            parameters=inner.statement.parameters,
-            listing=inner.statement.listing,
-            explanation=inner.statement.explanation,
-            writes=analyze and inner.statement.writes,
-            calls_routines=inner.statement.calls_routines,
-            calls_volatile=analyze and inner.statement.calls_volatile,
-            tables=inner.statement.tables,
-            requirements=inner.statement.requirements,
-            dependencies=inner.statement.dependencies,
-            kinds=inner.statement.kinds,
-            written_table=inner.statement.written_table if analyze else None,
-            converters=inner.statement.converters,
-            generic_converters=inner.statement.generic_converters,
-            slots=inner.statement.slots,
-            prepare_typed=lambda _, text, given: self.prepare(text, given),
-            call=explained,
-            table_locks=inner.statement.table_locks,
-        )
-        return Bound(statement, inner.literals, sql, inner.dictionary)
+        inner = self.prepare_any(" " * options.start + sql[options.start :], types)
+        return Bound(explaining(inner, options, self.prepare), inner.literals, sql, inner.dictionary)
 
 
 def _loses_short_forms(layout: Layout) -> bool:
     """Whether the text's own plan could have a short form that the plan of its sample lacks."""
     is_short = all(one.count <= _FEW_ROWS for one in layout.lists)
     return is_short and layout.has_parameters
-
-
-def measured(statement: PreparedStatement, txn: Any, parameters: tuple[Any, ...], summary: bool = True) -> list[str]:
-    """Lines of EXPLAIN ANALYZE: the statement is run, what it changes is changed, and its rows are counted."""
-    start = perf_counter()
-    outcome = statement.call(txn, parameters)
-    took_ms = (perf_counter() - start) * 1000
-    count = outcome if isinstance(outcome, int) else len(outcome)
-    return [f"Rows: {count}", *([f"Execution time: {took_ms:.3f} ms"] if summary else [])]

@@ -64,7 +64,6 @@ class PreparedStatement:
         columns: of the result; None where `run` gives a count of rows.
         parameters: the placeholders.
         listing: makes `source`.
-        explanation: the plan as lines of text.
         writes: whether it changes a table.
         tables: names of the tables it touches.
         requirements: the privileges that it needs.
@@ -98,7 +97,6 @@ class PreparedStatement:
     columns: tuple[ResultColumn, ...] | None
     parameters: Placeholders
     listing: Callable[[], str] = field(repr=False)
-    explanation: Lazy[list[str]] = field(repr=False)
     writes: bool
     tables: tuple[str, ...]
     requirements: tuple[Requirement, ...]

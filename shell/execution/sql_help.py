@@ -274,7 +274,11 @@ REVOKE [ADMIN OPTION FOR] role, ... FROM role, ...""",
     "DISCARD": ("discard session state", "DISCARD {ALL | PLANS | SEQUENCES | TEMPORARY}"),
     "EXPLAIN": (
         "show the plan of a statement, or the Python function it was compiled to",
-        "EXPLAIN [ANALYZE | (ANALYZE, SUMMARY {on | off}, FORMAT {text | json})] statement\nEXPLAIN PYTHON statement",
+        (
+            "EXPLAIN [ANALYZE] [VERBOSE] statement\nEXPLAIN (option [, ...]) statement\nEXPLAIN PYTHON statement\n"
+            "option: {ANALYZE | VERBOSE | COSTS | SETTINGS | BUFFERS | WAL | TIMING | SUMMARY | GENERIC_PLAN} [on | off]\n"
+            "        FORMAT {text | json | yaml | xml}"
+        ),
     ),
 }
 

@@ -19,7 +19,7 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Join, Plan, Scan, holds_plan, provided_rels, used_rels, walk
 from exdbsql.engine.query.rules.common import Statistics
-from exdbsql.engine.query.rules.function_rows import function_rows, magnitude
+from exdbsql.engine.query.rules.function_rows import function_rows
 from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
@@ -98,7 +98,7 @@ def rows_wanted(limit: p.Limit | p.LimitWithTies, statistics: Statistics) -> flo
 
 
 def _count(expr: Expr, statistics: Statistics) -> float:
-    known = magnitude(expr, statistics)
+    known = statistics.magnitude(expr)
     return _UNKNOWN_LIMIT if known is None else max(0.0, float(known))
 
 
@@ -258,7 +258,7 @@ def _single_share(condition: Expr, relations: Relations, statistics: Statistics)
             return count / max(distinct_values(one, relations, statistics) for one in (arg, items[0]))
         case e.InArray(arg=arg, array=array) | e.Call(name="== ANY", args=(arg, array)) if used_rels(arg):
             length = estimate(array.plan, statistics) if isinstance(array, e.ScalarSubquery) else None
-            length = length or magnitude(array, statistics) or _UNKNOWN_LIST
+            length = length or statistics.magnitude(array) or _UNKNOWN_LIST
             return length / distinct_values(arg, relations, statistics)
     scans = (scan for scan in relations.values() if isinstance(scan, Scan))
     return SEARCH_SHARE if any(is_searchable(scan, condition, statistics) for scan in scans) else OTHER_SHARE

@@ -26,19 +26,13 @@ def _rows(call: Expr, statistics: Statistics) -> float:
         case Call(args=(Call() as inner,)) if inner.name == call.name:  # It expands the records of the inner call.
             return _rows(inner, statistics)
         case Call(name="unnest" | "generate_subscripts", args=(array, *_)):
-            length = magnitude(array, statistics)
+            length = statistics.magnitude(array)
             return _ELEMENTS if length is None else max(1.0, length)
         case Call(name="generate_series", args=(start, stop, *step)) if start.known_type.is_integer:
             span = Call(stop.type, True, "-", "({0} - {1})", (stop, start))
             steps = Call(stop.type, True, "/", "({0} // ({1} or 1))", (span, *step)) if step else span
-            count = magnitude(steps, statistics)
+            count = statistics.magnitude(steps)
             return _SOME_ROWS if count is None else max(1.0, count + 1.0)
         case Call(name="system_rows"):
             return _CATALOG_ROWS
     return _SOME_ROWS
-
-
-def magnitude(expr: Expr, statistics: Statistics) -> float | None:
-    """The value of an integer literal."""
-    known = statistics.known_value(expr)
-    return known if isinstance(known, int) else None

@@ -28,7 +28,7 @@ def connection():
 
 
 def plan(connection, sql):
-    return "\n".join(line for (line,) in connection.execute(f"EXPLAIN {sql}").fetchall())
+    return "\n".join(line for (line,) in connection.execute(f"EXPLAIN (COSTS OFF) {sql}").fetchall())
 
 
 @pytest.mark.parametrize(
