@@ -251,10 +251,12 @@ def _plan(
     context.functions, context.aggregates = planner.user_functions.functions, planner.user_functions.aggregates
     statistics = DatabaseStatistics(database, context, execution)
     try:
-        return _Planned(parsed.placeholders, context, bind_statement(parsed.tree, context, statistics), statistics)
+        bound = bind_statement(parsed.tree, context, statistics)
     except ProgrammingError as error:
         error._table_ids = tuple(table.id for table in context.tables.values())
         raise
+    statistics.ask_samples(bound.query if bound.change is None else bound.change.source)
+    return _Planned(parsed.placeholders, context, bound, statistics)
 
 
 def _listing(bound: BoundStatement, database: Catalog) -> str:

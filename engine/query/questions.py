@@ -17,9 +17,15 @@ from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.query.codegen.operands import compile_list, compile_tuple, compile_value, listed_values
+from exdbsql.engine.query.codegen.operands import (
+    compile_filters,
+    compile_list,
+    compile_tuple,
+    compile_value,
+    listed_values,
+)
 from exdbsql.engine.query.ir.expressions import Expr, InArray, InList, ParamList
-from exdbsql.engine.query.ir.plan import Access, ListAccess, RangeAccess, SeekAccess
+from exdbsql.engine.query.ir.plan import Access, ListAccess, RangeAccess, Scan, SeekAccess
 from exdbsql.engine.query.runtime.patterns import literal_start, next_start
 from exdbsql.schema.errors import IntegrityError, NotSupportedError
 
@@ -34,6 +40,7 @@ UNANSWERED: Final = (*ROW_ERRORS, IntegrityError, NotSupportedError, TypeError)
 """The errors that leave a question open. The statement raises them itself if it needs the value."""
 
 _COUNTED_KEYS: Final = 8
+_TESTED_ROWS: Final = 30
 
 # An answer is rounded by looking up its bit length.
 EXACT: Final = (0, 1)
@@ -41,6 +48,8 @@ SIZE_CLASSES: Final = tuple(max(0, bits - SMALL_TABLE.bit_length() + 2) // 2 for
 """Table sizes differ if they are about a factor of 4 apart."""
 COUNT_CLASSES: Final = tuple(max(0, bits - 3) // 3 for bits in range(65))
 """Other numbers are below 32, 256, 2,048 and so on."""
+FINE_CLASSES: Final = tuple(bits // 2 for bits in range(65))
+"""Rows of a small table or of a sample are below 2, 8, 32 and so on. Each may join many rows of a large table."""
 _LARGEST: Final = 2**62
 
 
@@ -83,6 +92,12 @@ def magnitude(expr: Expr, catalog: Catalog) -> Ask:
         return lambda txn, buffers, p: len(values(txn, p))
     value = compile_value(expr, catalog)
     return lambda txn, buffers, p: int(n) if -_LARGEST < (n := value(txn, p)) < _LARGEST else _LARGEST
+
+
+def sample_count(scan: Scan, conditions: tuple[Expr, ...], catalog: Catalog) -> Ask:
+    """How many rows of a small sample pass some filters?"""
+    store, passing = catalog.table(scan.table), compile_filters(catalog, scan.rel, conditions)
+    return lambda txn, buffers, p: passing(txn, p, store.sample(_TESTED_ROWS))
 
 
 def as_range(access: Access) -> RangeAccess | None:

@@ -1,24 +1,21 @@
 """Table statistics for the optimizer: row counts, distinct values and selectivity.
 
-Statistics are computed during planning, so ANALYZE is not needed. Row counts are exact. An index supplies the number of
-distinct values of its column. All other figures come from a sample, on which the compiled filters are run. `replanning`
-handles tables that change in size.
+Statistics are computed during planning, so ANALYZE is not needed. Row counts are exact. An index counts the entries that
+its conditions select, and its distinct values. All other figures come from a sample, on which the filters are run.
 
-The sample is spread evenly over a cached scan if there is one. Otherwise it comes from both ends of the table. Rows are
-in insertion order, so a range over an increasing column is then estimated at about one half.
-
-Parameter values are unknown during planning, and literals are those of the first text of a shape. A plan therefore
-suits most values, but not all.
+Sizes, counts and truths are recorded as `questions`, by which `variants` chooses among a statement's plans.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Container, Hashable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import compress
+from itertools import compress, islice
 from math import ceil, prod
+from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -29,13 +26,25 @@ from exdbsql.engine.mvcc.inverted_index import COMPANION, InvertedIndex
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query import questions
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
-from exdbsql.engine.query.codegen.filter_function import Unpredictable, compile_filters
-from exdbsql.engine.query.codegen.operands import is_known_early, listed_values, reads_session
-from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, Param, ParamList
-from exdbsql.engine.query.ir.plan import Access, Plan, PointAccess, RangeAccess, Scan, used_rels, walk
+from exdbsql.engine.query.codegen.operands import compile_filters, is_known_early, listed_values, reads_session
+from exdbsql.engine.query.ir.call_costs import is_costly
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InArray, InList, Param, ParamList
+from exdbsql.engine.query.ir.plan import (
+    Access,
+    Join,
+    Plan,
+    PointAccess,
+    RangeAccess,
+    Scan,
+    SeekAccess,
+    holds_plan,
+    used_rels,
+    walk,
+)
 from exdbsql.engine.query.questions import (
     COUNT_CLASSES,
     EXACT,
+    FINE_CLASSES,
     SIZE_CLASSES,
     SMALL_TABLE,
     UNANSWERED,
@@ -43,6 +52,7 @@ from exdbsql.engine.query.questions import (
     Execution,
     Question,
 )
+from exdbsql.engine.query.rules import access_paths
 from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import Error
@@ -53,6 +63,7 @@ _SMALL_TABLE: Final = 32
 _FEW_ROWS: Final = 1000
 _SHARE_OF_NARROW_RANGE: Final = 0.02
 _SHARE_OF_WIDE_RANGE: Final = 0.2
+_LONG_SCAN: Final = 4000
 _TYPICAL_MAGNITUDE: Final = 10
 _DEFAULT_SHARE: Final = 1 / 3
 """What a filter is taken to leave where nothing can be known."""
@@ -73,11 +84,13 @@ class DatabaseStatistics:
     execution: Execution | None = None
     asked: dict[Hashable, tuple[Question, Any]] = field(default_factory=dict)
     has_choice: bool = False
+    _is_matching: bool = False
+    _sampled: list[tuple[Scan, tuple[Expr, ...]]] = field(default_factory=list)
     _literal_values: Sequence[Any] | None = None
     estimated_rows: dict[int, tuple[Plan, float]] = field(default_factory=dict)
     _samples: dict[str, list[Any]] = field(default_factory=dict)
     _indexes: dict[str, list[IndexDef]] = field(default_factory=dict)
-    _distinct: dict[tuple[str, int], float] = field(default_factory=dict)
+    _distinct: dict[tuple[str, tuple[int, ...]], float] = field(default_factory=dict)
     _shares: dict[tuple[str, tuple[Expr, ...]], float] = field(default_factory=dict)
 
     def table(self, name: str) -> Table:
@@ -113,16 +126,21 @@ class DatabaseStatistics:
 
     def count(self, table: str, access: Access) -> int | None:
         """See `Statistics.count`."""
-        if isinstance(access, PointAccess):
+        if self._finds_one_row(table, access):
             return 1
         self.has_choice = True
-        if self.row_count(table) < SMALL_TABLE or (span := questions.as_range(access)) is None:
+        is_small = self.row_count(table) < SMALL_TABLE
+        if (is_small and not self._has_large_table()) or (span := questions.as_range(access)) is None:
             return None
         store, span = self.database.tables[table], replace(span, reverse=False) if span.reverse else span
         index = store.primary if span.index is None else store.indexes[span.index]
         assert index is not None
         compiled = partial(questions.entry_count, index, span)
-        return self._estimate((table, span), questions.operands(span), compiled, partial(_typical_count, index, span))
+        typical, classes = partial(_typical_count, index, span), FINE_CLASSES if is_small else COUNT_CLASSES
+        return self._estimate((table, span, is_small), questions.operands(span), compiled, typical, classes)
+
+    def _has_large_table(self) -> bool:
+        return self.context is not None and any(self.row_count(name) >= SMALL_TABLE for name in self.context.tables)
 
     def magnitude(self, expr: Expr) -> int | None:
         """See `Statistics.magnitude`."""
@@ -134,15 +152,20 @@ class DatabaseStatistics:
         return self._estimate(("magnitude", expr), listed_values(expr), compiled, lambda: _TYPICAL_MAGNITUDE)
 
     def _estimate(
-        self, key: Hashable, operands: Any, compiled: Callable[[Catalog], Ask], typical: Callable[[], int]
+        self,
+        key: Hashable,
+        operands: Any,
+        compiled: Callable[[Catalog], Ask],
+        typical: Callable[[], int],
+        classes: tuple[int, ...] = COUNT_CLASSES,
     ) -> int | None:
         """Ask for a number. Unknown parameters get a typical answer, so the plan also serves typical executions."""
         if not is_known_early(operands):
             return None
         if (found := self.asked.get(key)) is None:
-            question, answer = Question(compiled(self.database), COUNT_CLASSES, reads_session(operands)), None
+            question, answer = Question(compiled(self.database), classes, reads_session(operands)), None
             with suppress(*UNANSWERED):
-                if self.execution or (self._are_known(operands) and not question.reads_session):
+                if self._are_known(operands):
                     answer = question.ask(*self.execution or (None, {}, self._values()))
                 else:
                     answer = typical()
@@ -152,10 +175,12 @@ class DatabaseStatistics:
         return number
 
     def _are_known(self, exprs: Any) -> bool:
-        """Whether `_values` has all that some expressions need."""
+        """Whether expressions can be evaluated now. The first plan has neither parameters nor a session."""
         known = 0 if self.context is None else len(self.context.literals)
         return self.execution is not None or not any(
-            (type(part) is Param and part.slot >= known) or (type(part) is ParamList and part.nullable)
+            (type(part) is Param and part.slot >= known)
+            or (type(part) is ParamList and part.nullable)
+            or (type(part) is Call and "txn" in part.template)
             for part in walk(exprs)
         )
 
@@ -218,31 +243,31 @@ class DatabaseStatistics:
 
     def distinct(self, name: str, position: int) -> float:
         """Estimate the distinct values of a column."""
-        found = self._distinct.get((name, position))
-        if found is None:
-            found = self._distinct[name, position] = max(1.0, self._count_distinct(name, position))
+        return self._distinct_values(name, (position,))
+
+    def _distinct_values(self, name: str, positions: tuple[int, ...]) -> float:
+        if (found := self._distinct.get((name, positions))) is None:
+            found = self._distinct[name, positions] = max(1.0, self._count_distinct(name, positions))
         return found
 
-    def _count_distinct(self, name: str, position: int) -> float:
-        store = self.database.tables[name]
-        for index in filter(None, (store.primary, *store.indexes.values())):
-            if index.positions[:1] == (position,) and (found := store.distinct(index, 1)) is not None:
+    def _count_distinct(self, name: str, positions: tuple[int, ...]) -> float:
+        store, width = self.database.tables[name], len(positions)
+        for index in () if self._bulk_writes(name) else filter(None, (store.primary, *store.indexes.values())):
+            begins_so = index.finds_all and tuple(sorted(index.positions[:width])) == positions
+            if begins_so and (found := store.distinct(index, width)) is not None:
                 return found
-        sample = self._sample(name)
-        values = {row[position] for row in sample}
-        if len(values) * 2 < len(sample):
-            return len(values)  # it has shown what it has
-        return store.count() * len(values) / max(1, len(sample))
+        if not (sample := self._sample(name)):
+            return 1.0
+        # The estimator Duj1 of Haas and Stokes, which PostgreSQL also uses.
+        counts, size = list(Counter(map(itemgetter(*positions), sample)).values()), len(sample)
+        return size * len(counts) / (size - counts.count(1) * (1 - size / max(size, self.row_count(name))))
 
     def distinct_together(self, name: str, positions: Sequence[int]) -> float:
         """Estimate the distinct value combinations of several columns, allowing for growth of a small table."""
-        store = self.database.tables[name]
-        wanted = sorted(positions)
-        if sorted(store.definition.key_positions) == wanted:
-            return max(1.0, store.count(), _FEW_ROWS)
-        exact = [store.distinct(i, i.width) for i in store.indexes.values() if sorted(i.positions) == wanted]
-        found = next(filter(None, exact), None) or max(self.distinct(name, i) for i in positions)
-        return max(float(found), 1.0 if store.count() >= _FEW_ROWS else _FEW_ROWS / 10)
+        rows, wanted = self.row_count(name), sorted(positions)
+        if sorted(self.table(name).key_positions) == wanted:
+            return max(1.0, rows, _FEW_ROWS)
+        return max(self._distinct_values(name, tuple(wanted)), 1.0 if rows >= _FEW_ROWS else _FEW_ROWS / 10)
 
     def share_of_range(self, scan: Scan, conditions: tuple[Expr, ...]) -> float:
         """The selectivity of bounds or a LIKE pattern on one column."""
@@ -270,15 +295,44 @@ class DatabaseStatistics:
         """The selectivity of a scan's filters."""
         if not scan.filters:
             return 1.0
+        if self._is_matching:  # The matcher asks about conditions that it cannot count.
+            return self._estimate_share(scan, scan.filters)
         key = (scan.table, scan.filters)
         found = self._shares.get(key)
         if found is None:
-            found = self._shares[key] = self._estimate_share(scan)
+            counted, rest = self._counted_share(scan)
+            found = self._shares[key] = counted * self._estimate_share(scan, rest)
         return found
 
-    def _estimate_share(self, scan: Scan) -> float:
+    def _counted_share(self, scan: Scan) -> tuple[float, Sequence[Expr]]:
+        """The selectivity of the filters that indexes can count, and the other filters."""
+        own = tuple(one for one in scan.filters if used_rels(one) == {scan.rel} and not holds_plan(one))
+        if not own or not self._has_large_table():
+            return 1.0, scan.filters
+        self._is_matching = True
+        try:
+            paths = access_paths.paths(replace(scan, filters=own, access=None, ensured=()), self)
+        finally:
+            self._is_matching = False
+        counts = [(1, path) for path in paths if self._finds_one_row(scan.table, path.access)] or [
+            (count, path) for path in paths if (count := self.count(scan.table, path.access)) is not None
+        ]
+        share, covered = 1.0, set[Expr]()
+        for count, path in sorted(counts, key=lambda pair: (pair[0], -len(pair[1].used))):
+            if (used := path.used | path.ensured) and covered.isdisjoint(used):
+                share *= min(1.0, max(1, count) / max(1, self.row_count(scan.table)))
+                covered |= used
+        return share, [one for one in scan.filters if one not in covered]
+
+    def _finds_one_row(self, table: str, access: Access) -> bool:
+        if isinstance(access, SeekAccess) and self.database.tables[table].indexes[access.index].unique:
+            return not any(isinstance(part, Const) and part.value is None for part in access.key)
+        return isinstance(access, PointAccess)
+
+    def _estimate_share(self, scan: Scan, filters: Sequence[Expr]) -> float:
         share, testable = 1.0, []
-        for condition in scan.filters:
+        self._sampled.append((scan, tuple(filters)))
+        for condition in filters:
             equal = _equal_column(condition, scan.rel)
             if equal is not None and self._has_index(scan.table, equal):
                 share /= self.distinct(scan.table, equal)
@@ -288,8 +342,12 @@ class DatabaseStatistics:
                 testable.append(condition)
             elif equal is not None:
                 share /= self.distinct(scan.table, equal)
-            elif isinstance(condition, InList) and isinstance(condition.arg, Column):
-                count = sum(item.count if isinstance(item, ParamList) else 1 for item in condition.items)
+            elif (
+                isinstance(condition, (InList, InArray))
+                and isinstance(condition.arg, Column)
+                and condition.arg.rel == scan.rel
+            ):
+                count = self.magnitude(condition) or _TYPICAL_MAGNITUDE
                 share *= min(1.0, count / self.distinct(scan.table, condition.arg.index))
             else:
                 share *= _DEFAULT_SHARE
@@ -310,16 +368,25 @@ class DatabaseStatistics:
 
     def _is_testable(self, condition: Expr, rel: int) -> bool:
         """Whether the sample can tell: the condition speaks of this table alone, and of values that are known."""
-        known = 0 if self.context is None else len(self.context.literals)
-        if not used_rels(condition) <= {rel}:
-            return False
-        if any(isinstance(item, ParamList) and item.nullable for item in walk(condition)):  # It has parameters.
-            return False
-        if any(isinstance(item, Call) and item.name == "ctid" for item in walk(condition)):  # Samples have no keys.
-            return False
-        return all(
-            isinstance(item, Expr) and not (isinstance(item, Param) and item.slot >= known) for item in walk(condition)
-        )
+        return is_known_early(condition, rel) and self._are_known(condition)
+
+    def ask_samples(self, parts: Any) -> None:
+        """Repeat the test of each sampled filter in each execution, if a join's plan scans a large table anyway."""
+        if not self._sampled or Join not in map(type, walk(parts)):
+            return
+        scanned = [part.table for part in walk(parts) if type(part) is Scan and part.access is None]
+        if sum(map(self.row_count, scanned)) < _LONG_SCAN:
+            return
+        for scan, filters in self._sampled:
+            tests = tuple(one for one in filters if is_known_early(one, scan.rel) and not is_costly((one,)))
+            if (key := ("sample", tests)) not in self.asked and not {Param, ParamList}.isdisjoint(
+                map(type, walk(tests))
+            ):
+                ask, answer = questions.sample_count(scan, tests, self.database), None
+                if self._are_known(tests):
+                    with suppress(*UNANSWERED):
+                        answer = ask(*self.execution or (None, {}, self._values()))
+                self.asked[key] = Question(ask, FINE_CLASSES, True), answer
 
     def _tested(self, scan: Scan, conditions: list[Expr]) -> float:
         """The share of the sample that passes."""
@@ -329,8 +396,10 @@ class DatabaseStatistics:
         if len(sample) < _SMALL_TABLE:
             return float(_DEFAULT_SHARE ** len(conditions))
         try:
-            passing = compile_filters(self.database, scan.rel, conditions)(sample, self._values())
-        except (Unpredictable, Error, ArithmeticError, TypeError, ValueError):
+            passing = compile_filters(self.database, scan.rel, conditions)(
+                self.execution and self.execution.txn, self._values(), sample
+            )
+        except UNANSWERED:
             return float(_DEFAULT_SHARE ** len(conditions))
         return max(0.5, passing) / len(sample)
 
@@ -346,7 +415,15 @@ class DatabaseStatistics:
         found = self._samples.get(name)
         if found is None:
             found = self._samples[name] = self.database.tables[name].sample(SAMPLE_ROWS)
+            if writes := self._bulk_writes(name):
+                found += filter(None, islice(writes.values(), 0, None, len(writes) // SAMPLE_ROWS | 1))
         return found
+
+    def _bulk_writes(self, name: str) -> dict[Any, Any]:
+        """The transaction's writes to a table, if they outnumber the committed rows."""
+        store = self.database.tables[name]
+        overlay = self.execution.buffers.get(store) if self.execution else None
+        return overlay.writes if overlay is not None and len(overlay.writes) > store.count() else {}
 
 
 def _typical_length(listed: Expr) -> int:

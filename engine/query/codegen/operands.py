@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.function import clock_lines
-from exdbsql.engine.query.codegen.module import Module, indented
+from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import (
     Accumulator,
@@ -32,12 +32,14 @@ Operand = Callable[[Any, Sequence[Any]], Any]
 _SESSION_READS: Final = frozenset(("current_setting", "current_user", "session_user"))
 
 
-def is_known_early(value: Any) -> bool:
-    """Whether expressions read no row, and call only built-in functions that are not volatile."""
+def is_known_early(value: Any, rel: int | None = None) -> bool:
+    """Whether expressions read no row except that of `rel`, and call only built-in functions that are not volatile."""
     outer_values = 0  # An accumulator outside a `ParamList` may stand for a column.
     for part in walk(value):
         kind = type(part)
-        if kind is Column or not isinstance(part, Expr) or (isinstance(part, Call) and not _is_stable_built_in(part)):
+        if kind is Column and part.rel != rel:
+            return False
+        if not isinstance(part, Expr) or (isinstance(part, Call) and not _is_stable_built_in(part)):
             return False
         if kind is Accumulator:
             outer_values += 1
@@ -47,7 +49,7 @@ def is_known_early(value: Any) -> bool:
 
 
 def _is_stable_built_in(call: Call) -> bool:
-    if call.routine is not None or call.volatility == "volatile" or "own_" in call.template:
+    if call.routine is not None or call.volatility == "volatile" or "own_" in call.template or call.name == "ctid":
         return False
     return call.name in _SESSION_READS if "txn" in call.template else gives_the_same(replace(call, args=()))
 
@@ -103,8 +105,20 @@ def compile_list(listed: Expr, catalog: Catalog) -> Operand:
 def _generated(exprs: tuple[Expr, ...], form: str, catalog: Catalog) -> Operand:
     module = Module(catalog)
     result = form.format(", ".join(map(RowsCompiler(module).streams.expressions(module.root).value, exprs)))
+    return _function(module, "txn, p", result)
+
+
+def compile_filters(catalog: Catalog, rel: int, conditions: Sequence[Expr]) -> Callable[[Any, Any, list[Any]], int]:
+    """A function like an `Operand` that also takes rows, and counts those that pass a scan's filters."""
+    module = Module(catalog, folds=True)
+    compiler = RowsCompiler(module).streams.expressions(Frame(module, [], {rel: "row"}))
+    tests = " ".join(f"if {compiler.true(one)}" for one in conditions)
+    return _function(module, "txn, p, rows", f"len([1 for row in rows {tests}])")
+
+
+def _function(module: Module, arguments: str, result: str) -> Callable[..., Any]:
     body = [f"p{slot} = p[{slot}]" for slot in sorted(module.slots)]
     body += [*clock_lines(module), *chain.from_iterable(module.deferred), *module.root.lines, f"return {result}"]
     if module.numeric:
         body = ["with localcontext(NUMERIC_CONTEXT):", *indented(body)]
-    return module.common_function("operand", ["def operand(txn, p):", *indented(body)])
+    return module.common_function("operand", [f"def operand({arguments}):", *indented(body)])

@@ -68,7 +68,7 @@ class Statistics(Protocol):
         """
 
     def count(self, table: str, access: Access) -> int | None:
-        """Estimate the index entries that an access reads. None if it depends on rows, or if the table is small."""
+        """Estimate the index entries that an access reads. None if it depends on rows, or if all tables are small."""
 
     def magnitude(self, expr: Expr) -> int | None:
         """Estimate a number such as a LIMIT, or the length of an array, an `InList` or an `InArray`."""
