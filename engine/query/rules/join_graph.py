@@ -5,7 +5,7 @@ the relations that these read, because ``(a LEFT JOIN b) JOIN c`` equals ``(a JO
 likewise follows those that it reads. Every other condition applies as soon as its relations are joined.
 
 A left join, lateral join or filter that locks rows or calls a volatile function is not taken apart. If it can fail
-(`needs_guard`), it stays after the joins that were written before it.
+(`needs_guard`), it stays after the join conditions that were written before it.
 
 Sets of relations are bit masks of their positions in `JoinGraph.relations`.
 """
@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 from exdbsql.engine.query.ir.expressions import Expr, conjuncts
 from exdbsql.engine.query.ir.plan import Filter, FunctionScan, Join, Plan, provided_rels, used_rels, walk
-from exdbsql.engine.query.ir.volatility import differs_per_row, has_effects, needs_guard
+from exdbsql.engine.query.ir.volatility import differs_per_row, may_move, needs_guard
 from exdbsql.engine.query.rules.equal_columns import with_implied
 from exdbsql.engine.query.rules.pushdown import push
 from exdbsql.schema.base.recursion import recursive
@@ -49,12 +49,12 @@ class Edge:
 def inputs_in_tree(node: object) -> tuple[str, ...]:
     """The fields of a node in which its join tree continues. There are none if the node cannot be taken apart."""
     match node:
-        case Filter(is_one_time=False) if inputs_in_tree(node.child) and not has_effects(node.conditions):
+        case Filter(is_one_time=False) if inputs_in_tree(node.child) and may_move(node.conditions):
             return ("child",)
         case Join(left_keys=()) if (left := provided_rels(node.left)) and provided_rels(node.right):
-            if node.kind == "inner" and not (used_rels(node.right) & left and has_effects(node.right)):
+            if node.kind == "inner" and (not used_rels(node.right) & left or may_move(node.right)):
                 return "left", "right"
-            if node.kind == "left" and not has_effects((node.right, node.conditions)):
+            if node.kind == "left" and may_move((node.right, node.conditions)):
                 return ("left",)
     return ()
 
@@ -108,7 +108,7 @@ class JoinGraph:
         bit, lateral = 1 << len(self.relations), self._read_by(plan)
         needs = lateral | self._read_by(on)
         if (on and needs_guard(on)) or (lateral and (needs_guard(plan) or FunctionScan in map(type, walk(plan)))):
-            needs = bit - 1
+            needs |= self._read_by((*self._conditions, *(edge.condition for edge in self._guarded)))
         self.relations.append(Relation(plan, needs, on, bool(lateral)))
         self._bits.update(dict.fromkeys(provided_rels(plan), bit))
         return bit

@@ -14,12 +14,13 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Derived, Filter, Plan, Scan, holds_plan, provided_rels, used_rels, walk
-from exdbsql.engine.query.ir.volatility import has_effects, needs_guard
+from exdbsql.engine.query.ir.volatility import may_move, needs_guard
 from exdbsql.engine.query.rules.access_paths import best_path
 from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.costs import cost
 from exdbsql.engine.query.rules.join_graph import inputs_in_tree
 from exdbsql.engine.query.rules.pushdown import push
+from exdbsql.engine.query.rules.subquery_filters import parameterized
 
 LATERAL_CALL: Final = 150.0
 """The cost of starting a lateral side."""
@@ -41,25 +42,31 @@ def lateral_side(
 ) -> LateralSide | None:
     """The lateral form of a right side, or None if it has none that uses indexes."""
     own = provided_rels(right)
-    moved = [one for one in conditions if used_rels(one) & own and not (needs_guard(one) or holds_plan(one))]
-    if not moved or not 0 < len(_scans(right)) <= _MOST_TABLES or has_effects(right):
+    moved = [
+        one
+        for one in conditions
+        if used_rels(one) & own and may_move(one) and not (needs_guard(one) or holds_plan(one))
+    ]
+    if not moved or not 0 < len(_scans(right)) <= _MOST_TABLES or not may_move(right):
         return None
     if inputs_in_tree(right):
         side, conditions = push(right, moved), tuple(one for one in conditions if one not in moved)
     else:  # The join keeps its conditions, because a recheck after a lock wait does not run the subquery again.
-        side = _restricted(right, moved)
+        side = _restricted(right, moved, statistics)
     if not _uses_indexes(side, left_rels, statistics):
         return None
     side = replan(side, statistics)
     return LateralSide(side, conditions, LATERAL_CALL + cost(side, statistics).total)
 
 
-def _restricted(side: Plan, conditions: list[Expr]) -> Plan:
+def _restricted(side: Plan, conditions: list[Expr], statistics: Statistics) -> Plan:
+    """A subquery with those of the conditions that can enter it."""
     match side:
         case Filter(is_one_time=False):
-            return replace(side, child=_restricted(side.child, conditions))
+            return replace(side, child=_restricted(side.child, conditions, statistics))
         case Derived():
-            return side
+            for condition in conditions:
+                side = parameterized(side, (condition,), statistics) or side
     return side
 
 
