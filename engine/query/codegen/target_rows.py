@@ -30,11 +30,12 @@ class TargetRows:
             streams.scans.expect_change(change.source)
         clauses = streams.stream(change.source, frame, once=on_demand)
         self._item = self._rows = streams.pattern(change.source, frame)
+        choosing: list[str] = []
         if isinstance(change, Merge):
             self._choice = self._choosing(change)
-            clauses += [f"for action in ({self._choice},)", "if action is not None"]
+            choosing = [f"for action in ({self._choice},)", "if action is not None"]
             self._item = f"action, {self._rows}"
-        self._find(clauses)
+        self._find(clauses, choosing)
         self.loop = f"for {self._item} in found:"
         if change.row.is_view:
             self.key, self.old = "None", streams.rows.tuple_of(change.key, frame)
@@ -44,16 +45,14 @@ class TargetRows:
             self.old = frame.env[scan.rel] + "[:-1]" * scan.keyed
             frame.lines += ["if txn.takes_locks:", *indented(self._locking(scan))]
 
-    def _find(self, clauses: list[str]) -> None:
+    def _find(self, clauses: list[str], choosing: list[str]) -> None:
         if has_one_row(self._change.source):  # A comprehension would cost a call.
-            self._frame.lines += ["found = []", *nested_loops(clauses[:2], self._append_if(clauses[2:]))]
+            test = " and ".join(f"({one.removeprefix('if ')})" for one in clauses[2:])
+            steps = [*clauses[:2], *[f"if {test}"] * bool(test), *choosing]
+            self._frame.lines += ["found = []", *nested_loops(steps, [f"found.append(({self._item}))"])]
         else:
-            items = f"({self._item}) {self._streams.joined(clauses)}"
+            items = f"({self._item}) {self._streams.joined(clauses + choosing)}"
             self._frame.add(f"found = ({items})" if self._on_demand else f"found = [{items}]")
-
-    def _append_if(self, filters: list[str]) -> list[str]:
-        test = " and ".join(f"({one.removeprefix('if ')})" for one in filters)
-        return [f"if {test}:", f"    found.append({self._item})"] if test else [f"found.append({self._item})"]
 
     def _choosing(self, change: Merge) -> str:
         """Source of the number of the first WHEN clause that applies, or of None if there is nothing to do."""
