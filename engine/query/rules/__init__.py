@@ -25,7 +25,6 @@ from exdbsql.engine.query.rules import (
     join_removal,
     late_subqueries,
     one_time_filters,
-    or_restrictions,
     plain_exists,
     pushdown,
     subquery_filters,
@@ -38,7 +37,6 @@ from exdbsql.engine.query.rules.lock_check import keeping_locks
 RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (constant_conditions.apply, (Filter, Join, Sort)),
     (common_conditions.apply, (Logical,)),
-    (or_restrictions.apply, (Join,)),
     (value_lists.apply, (Logical, Call, Quantified)),
     (plain_exists.apply, (Exists,)),
     (in_subqueries.apply, (InSubquery,)),
