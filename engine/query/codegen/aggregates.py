@@ -1,14 +1,19 @@
-"""Generates code for grouping. Each group is a list, and each aggregate is one call that loops over it in C."""
+"""Generates code for grouping.
+
+Counts, sums, averages and extremes keep a running state (`accumulators`). If another aggregate needs all its values,
+each group is a list, and each aggregate is one call that loops over it.
+"""
 
 from __future__ import annotations
 
 from dataclasses import replace
-from itertools import takewhile
+from itertools import groupby, takewhile
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.codegen.accumulators import Accumulators, can_accumulate
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.fixed_point import FixedPoint
-from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, append_to_lists, nested_loops
+from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, append_to_lists, indented, nested_loops
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
 from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
@@ -20,13 +25,13 @@ from exdbsql.engine.query.ir.plan import (
     OrderColumn,
     Scan,
     SortKey,
+    leading_scan,
     provided_rels,
     used_rels,
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.estimates import scans_by_rel
-from exdbsql.engine.query.rules.index_order import leading_scan
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -42,12 +47,14 @@ class AggregateCompiler:
         self.streams = streams
 
     def rows(self, plan: Aggregate, frame: Frame) -> str:
-        """Source of the groups: tuples of the keys and the aggregates. They are a list, unless `per_row` is set."""
+        """Source of the groups: tuples of the keys and the aggregates. They are a list, unless the input is ordered."""
         if not plan.keys and not plan.calls:  # The one group does not depend on the rows.
             return "[()]"
         inner = Frame(self.module, frame.lines, dict(frame.env))
         if plan.per_row:
             return self._per_row(plan, frame, inner)
+        if plan.presorted:
+            return self._per_run(plan, frame, inner)
         count = None
         if is_row_count(plan):
             count = f"{self.module.reader}.count({self.module.store(plan.child.table)})"  # type: ignore[attr-defined]  # a Scan
@@ -64,13 +71,27 @@ class AggregateCompiler:
     def _general(self, plan: Aggregate, frame: Frame, inner: Frame) -> str:
         found = column_scan(plan.child, (plan.keys, plan.calls))
         if found is None:
-            clauses = self.streams.stream(plan.child, inner)
+            clauses = self.streams.stream(plan.child, inner, once=True)
             pattern = self.streams.pattern(plan.child, inner) or "_"
         else:
-            if not plan.keys and (not found.scan.filters or _only_argument(plan.calls) is None):
-                return ColumnTotals(self, found, inner).rows(plan)
+            if (
+                not plan.keys
+                and not found.scan.filters
+                and not used_rels(plan)
+                and all(map(_reads_whole_column, plan.calls))
+            ):
+                return self._column_totals(plan, found, inner)
             clauses, pattern = self._column_stream(plan, found, inner)
         return self._grouped(plan, clauses, pattern, frame, inner)
+
+    def _column_totals(self, plan: Aggregate, found: ColumnScan, frame: Frame) -> str:
+        """The one group of a whole table. Each aggregate loops over a cached column in C."""
+        lists = dict(zip(found.positions, column_lists(found, frame), strict=True))
+        codes = []
+        for call in plan.calls:
+            at = next((arg.index for arg in call.args if isinstance(arg, Column)), found.positions[0])
+            codes.append(self.call(call, lists[at], self.module.name("value"), frame))
+        return frame.assign("grouped", f"[({', '.join(codes)},)]")
 
     def _per_row(self, plan: Aggregate, frame: Frame, inner: Frame) -> str:
         """The call of a generator that groups the rows of the join for one row of the leading scan at a time."""
@@ -97,6 +118,18 @@ class AggregateCompiler:
         frame.define(name, [], Frame(self.module, nested_loops(head, body.lines)), "None")
         return f"{name}()"
 
+    def _per_run(self, plan: Aggregate, frame: Frame, inner: Frame) -> str:
+        """The call of a generator that groups one run of rows with equal `presorted` keys at a time."""
+        clauses = self.streams.stream(plan.child, inner)
+        pattern = self.streams.pattern(plan.child, inner)
+        key = key_of([plan.keys[at] for at in plan.presorted], self.streams.expressions(inner))
+        pairs = f"(({key}, ({pattern})) {self.streams.joined(clauses)})"
+        name, run, body = self.module.name("groups"), self.module.name("run"), Frame(self.module, [], inner.env)
+        body.add(f"yield from {self._grouped(plan, [f'for _, ({pattern}) in {run}'], pattern, body, body)}")
+        loop = f"for _, {run} in {self.module.bind('groupby', groupby)}({pairs}, itemgetter(0)):"
+        frame.define(name, [], Frame(self.module, [loop, *indented(body.lines)]), "None")
+        return f"{name}()"
+
     def _member(self, plan: Aggregate, pattern: str, inner: Frame) -> tuple[str, str]:
         """Source of what a group keeps of a row, and the loop target that unpacks it."""
         bare = _only_argument(plan.calls)
@@ -107,25 +140,15 @@ class AggregateCompiler:
         return f"({pattern})" if "," in pattern else pattern, pattern
 
     def _grouped(self, plan: Aggregate, clauses: list[str], pattern: str, frame: Frame, inner: Frame) -> str:
-        if dependent := self._dependent_keys(plan):
+        dependent = self._dependent_keys(plan)
+        if all(map(can_accumulate, plan.calls)):
+            return self._accumulated(plan, dependent, clauses, inner)
+        if dependent:
             return self._by_primary_keys(plan, dependent, clauses, pattern, frame, inner)
         member, pattern = self._member(plan, pattern, inner)
         if not plan.keys:
             return self._one_group(plan, clauses, member, pattern, inner)
         groups = self.module.name("groups")
-        if (
-            len(plan.keys) == 1
-            and all(map(_is_plain_count, plan.calls))
-            and sum(c.startswith("for ") for c in clauses) == 1
-        ):
-            return self._counted(plan, clauses, inner)
-        if (
-            len(plan.calls) == 1
-            and _only_argument(plan.calls) is not None
-            and _is_whole_numeric_sum(plan.calls[0])
-            and len(clauses) <= MOST_LOOPS
-        ):
-            return self._running_sums(plan, clauses, member, inner)
         frame.add(f"{groups} = defaultdict(list)")
         self._fill(plan, groups, clauses, member, inner)
         key = self.module.name("key")
@@ -136,6 +159,14 @@ class AggregateCompiler:
         comma = "," if len(keys) + len(calls) == 1 else ""
         rows = f"[({values}{comma}) for {key}, {members} in {groups}.items() {YIELD_CLAUSE}]"
         return frame.assign("grouped", rows)
+
+    def _accumulated(self, plan: Aggregate, dependent: set[Expr], clauses: list[str], frame: Frame) -> str:
+        if plan.keys and not (dependent or plan.presorted):
+            if len(plan.keys) == 1 and all(map(_is_plain_count, plan.calls)):
+                return self._counted(plan, clauses, frame)
+            if len(plan.calls) == 1 and _is_whole_numeric_sum(plan.calls[0]) and len(clauses) <= MOST_LOOPS:
+                return self._running_sums(plan, clauses, frame)
+        return Accumulators(self.streams, plan, dependent, frame).rows(clauses)
 
     def _dependent_keys(self, plan: Aggregate) -> set[Expr]:
         """The keys of a join's groups that are columns of a table whose primary key is among the other keys."""
@@ -177,19 +208,19 @@ class AggregateCompiler:
         """Groups of which nothing but the number of members is asked."""
         key = self.streams.expressions(frame).value(plan.keys[0])
         source = clauses[0].removeprefix(f"for {key} in ") if len(clauses) == 1 else ""
-        keys = source if source.isidentifier() else f"[{key} {self.streams.joined(clauses)}]"
+        keys = source if source.isidentifier() else f"({key} {self.streams.joined(clauses)})"
         numbers = "".join(", number" for _ in plan.calls)
         counts = frame.assign("counts", f"Counter({keys})")
         return frame.assign("grouped", f"[(key{numbers or ','}) for key, number in {counts}.items()]")
 
-    def _running_sums(self, plan: Aggregate, clauses: list[str], member: str, frame: Frame) -> str:
+    def _running_sums(self, plan: Aggregate, clauses: list[str], frame: Frame) -> str:
         """Groups of which nothing but an exact sum is asked: numbers are added up as they come, and no list is made of them.
 
         The lists of many small groups are what the garbage collector would look through again and again.
         """
         self.module.numeric = True
         compiler = self.streams.expressions(frame)
-        code = key_of(plan.keys, compiler)
+        code, member = key_of(plan.keys, compiler), compiler.value(plan.calls[0].args[0])
         sums, key = self.module.name("sums"), self.module.name("key")
         frame.add(f"{sums} = {{}}")
         lines = [f"{key} = {code}", f"{sums}[{key}] = {sums}.get({key}, NO_SUM) + {member}"]
@@ -206,7 +237,8 @@ class AggregateCompiler:
 
     def _one_group(self, plan: Aggregate, clauses: list[str], member: str, pattern: str, frame: Frame) -> str:
         source = clauses[0].partition(" in ")[2] if len(clauses) == 1 and clauses[0].startswith("for ") else ""
-        if source.isidentifier() and (pattern == "_" or clauses[0] == f"for {member} in {source}"):
+        is_list = source.isidentifier() and plan.child not in self.module.pipelined
+        if is_list and (pattern == "_" or clauses[0] == f"for {member} in {source}"):
             members = source
         else:
             members = self.module.name("members")
@@ -313,44 +345,11 @@ class AggregateCompiler:
         return f"list(map(itemgetter(0), {code}))"
 
 
-class ColumnTotals:
-    """Generates whole-table aggregates over column lists. Filters are applied to the lists first."""
-
-    def __init__(self, aggregates: AggregateCompiler, found: ColumnScan, frame: Frame) -> None:
-        self.aggregates = aggregates
-        self.found = found
-        self.frame = frame
-
-    def rows(self, plan: Aggregate) -> str:
-        """Source of the list of the one group."""
-        frame, rel = self.frame, self.found.scan.rel
-        lists = dict(zip(self.found.positions, column_lists(self.found, frame), strict=True))
-        clauses, _ = enter(self.found, frame)
-        used = {c.index for c in walk(plan.calls) if isinstance(c, Column) and c.rel == rel}
-        if self.found.scan.filters:
-            tests = " and ".join(self.aggregates.streams.expressions(frame).true(f) for f in self.found.scan.filters)
-            wanted = frame.assign("wanted", f"[True if {tests} else False {clauses[0]}]")
-            for i in used or {self.found.positions[0]}:
-                lists[i] = frame.assign(
-                    frame.module.label(lists[i]).removeprefix("all_"), f"list(compress({lists[i]}, {wanted}))"
-                )
-        counted = lists[min(used or self.found.positions)]
-        codes = [self._call(call, lists, counted) for call in plan.calls]
-        return frame.assign("grouped", f"[({', '.join(codes)},)]")
-
-    def _call(self, call: AggregateCall, lists: dict[int, str], counted: str) -> str:
-        if call.name == "count" and not call.distinct and call.condition is None and not _counts_values(call):
-            return f"len({counted})"
-        rel = self.found.scan.rel
-        used = sorted({c.index for c in walk(call) if isinstance(c, Column) and c.rel == rel})
-        if not used:
-            self.frame.env[rel] = "_"
-            return self.aggregates.call(call, counted, "_", self.frame)
-        pattern = ", ".join(self.frame.columns[rel, i] for i in used)
-        plain = len(used) == 1 and call.args and isinstance(call.args[0], Column) and not call.order
-        self.frame.env[rel] = "" if plain and len(call.args) == 1 and call.condition is None else pattern
-        members = lists[used[0]] if len(used) == 1 else f"list(zip({', '.join(lists[i] for i in used)}))"
-        return self.aggregates.call(call, members, pattern, self.frame)
+def _reads_whole_column(call: AggregateCall) -> bool:
+    """Whether an aggregate can take a cached column as the list of its values."""
+    if call.condition is not None or call.order or len(call.args) > 1:
+        return False
+    return all(isinstance(arg, Column) and (call.name == "count" or not arg.nullable) for arg in call.args)
 
 
 def _counts_values(call: AggregateCall) -> bool:

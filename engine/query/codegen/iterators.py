@@ -9,7 +9,19 @@ from typing import TYPE_CHECKING
 from exdbsql.engine.query.codegen.deferral import as_root
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
-from exdbsql.engine.query.ir.plan import Cut, Distinct, Limit, Plan, Project, Recursive, SetOperation, Values, With
+from exdbsql.engine.query.ir.plan import (
+    Cut,
+    Distinct,
+    Limit,
+    Plan,
+    Project,
+    Recursive,
+    SetOperation,
+    Sort,
+    Values,
+    With,
+)
+from exdbsql.engine.query.runtime.ordered_rows import merged, sorted_incrementally, sorted_on_demand
 from exdbsql.engine.query.runtime.pipelines import Spool, distinct_rows, in_turn
 from exdbsql.schema.base.recursion import recursive
 
@@ -31,13 +43,20 @@ class IteratorCompiler:
             return self.rows.rows(plan, frame)
         match plan:
             case Project():
+                if count := self.module.pipelined.first_rows(plan):
+                    self.rows.streams.scans.expect_first(plan.child, str(count))
                 return self.rows.generator(plan, frame)
             case Cut() if self.rows.locks.is_traced(plan):
                 return self.iterator(plan.child, frame)
             case Cut():
                 return f"(row[:{plan.visible}] for row in {self._named(plan.child, frame)})"
             case Distinct():
-                return self._distinct(self.iterator(plan.child, frame))
+                key = "" if plan.on is None else f", itemgetter({', '.join(map(str, plan.on))})"
+                return self._distinct(self.iterator(plan.child, frame) + key)
+            case Sort():
+                return self._sorted(plan, frame)
+            case SetOperation(order=(_, *_)):
+                return self.merged(plan, frame)
             case Limit():
                 return self.rows.limited(plan, frame, self._first_rows)
             case Values():
@@ -68,6 +87,21 @@ class IteratorCompiler:
             frame.define(names[-1], [], body, rows)
         return f"{self.module.bind('in_turn', in_turn)}({', '.join(names)})"
 
+    def merged(self, plan: SetOperation, frame: Frame) -> str:
+        """Source of an iterator over a UNION of ordered inputs."""
+        parts = ", ".join(self._named(part, frame) for part in united(plan))
+        rows = f"{self.module.bind('merged', merged)}({self.rows.order_keys(plan.order)}, [{parts}])"
+        return rows if plan.every else self._distinct(rows)
+
+    def _sorted(self, plan: Sort, frame: Frame) -> str:
+        keys = self.rows.sort_keys(plan)
+        if not plan.presorted:
+            return (
+                f"{self.module.bind('sorted_on_demand', sorted_on_demand)}({self.rows.rows(plan.child, frame)}, {keys})"
+            )
+        function = self.module.bind("sorted_incrementally", sorted_incrementally)
+        return f"{function}({self.iterator(plan.child, frame)}, {keys}, {plan.presorted})"
+
     def each_value(self, plan: Values, frame: Frame) -> str:
         """Source of an iterator that computes each row of VALUES when it is read."""
         rows = ", ".join(f"lambda: {self.rows.tuple_of(row, frame)}" for row in plan.rows)
@@ -76,6 +110,7 @@ class IteratorCompiler:
     def _first_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
         if isinstance(plan.child, Project) and plan.limit is not None:
             self.rows.streams.scans.push_limit(plan.child.child, stop)
+            return f"islice({self.rows.generator(plan.child, frame)}, {offset}, {stop})"
         return f"islice({self.iterator(plan.child, frame)}, {offset}, {stop})"
 
     def _named(self, plan: Plan, frame: Frame) -> str:
@@ -105,7 +140,7 @@ def united(plan: SetOperation) -> list[Plan]:
     """The queries of a chain of UNIONs that all keep duplicates, or all drop them."""
     parts: list[Plan] = []
     left: Plan = plan
-    while isinstance(left, SetOperation) and left.op == "UNION" and left.every is plan.every:
+    while isinstance(left, SetOperation) and (left.op, left.every, left.order) == ("UNION", plan.every, plan.order):
         parts.append(left.right)
         left = left.left
     return [left, *reversed(parts)]

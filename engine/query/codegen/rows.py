@@ -117,7 +117,7 @@ class RowsCompiler:
         element = self.element(plan, frame)
         if len(clauses) == 1 and clauses[0].startswith(f"for {element} in "):
             source = clauses[0].removeprefix(f"for {element} in ")
-            shared = source in self.module.hoisted.values()
+            shared = source in self.module.hoisted.values() or plan.child in self.module.pipelined
             return source if source.isidentifier() and not shared else f"list({source})"
         if not clauses:
             return f"[{element}]"
@@ -226,7 +226,11 @@ class RowsCompiler:
 
     def sort_keys(self, plan: Sort) -> str:
         """The global name of the keys of a sort."""
-        return self.module.bind("keys", tuple((k.index, k.descending, k.nulls_first) for k in plan.keys))
+        return self.order_keys(plan.keys)
+
+    def order_keys(self, keys: Sequence[OrderColumn]) -> str:
+        """The global name of sort keys, in the form of `runtime.ordering`."""
+        return self.module.bind("keys", tuple((k.index, k.descending, k.nulls_first) for k in keys))
 
     def _count(self, count: Expr, clause: str, frame: Frame) -> str:
         return self.streams.scans.checked_count(self.streams.expressions(frame).value(count), clause)
@@ -275,6 +279,8 @@ class RowsCompiler:
     # several queries
 
     def _set_operation(self, plan: SetOperation, frame: Frame) -> str:
+        if plan.order:
+            return f"list({self.iterators.merged(plan, frame)})"
         if plan.op == "UNION":
             parts = [self._listed(part, frame) for part in united(plan)]
             every = f"[{', '.join('*' + part for part in parts)}]"

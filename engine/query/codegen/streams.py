@@ -82,7 +82,7 @@ class StreamCompiler:
             case Join():
                 return self._join(plan, frame, once)
             case Aggregate():
-                if not plan.per_row:
+                if not (plan.per_row or plan.presorted):
                     self.scans.ignore_order(plan.child)
                 rows = self.rows.aggregates.rows(plan, frame)
                 return [f"for {self.variable(plan.rel, 'group', frame)} in {rows}"]
@@ -160,7 +160,7 @@ class StreamCompiler:
     def _derived(self, plan: Derived, frame: Frame, once: bool) -> list[str]:
         if plan.lateral:
             rows = self.rows.subqueries.call(plan.plan, frame, "lateral_query", "{0}")
-        elif used_rels(plan.plan) or (once and frame is self.module.root) or differs_per_call(plan):
+        elif used_rels(plan.plan) or (once and frame.lines is self.module.root.lines) or differs_per_call(plan):
             source = self.rows.iterators.iterator if once else self.rows.iterators.spool
             rows = self._named(plan.alias, source(plan.plan, frame), frame)
         elif frame.lines is self.module.root.lines:

@@ -7,9 +7,8 @@ from typing import TYPE_CHECKING
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.codegen.nearest import nearest_clauses
 from exdbsql.engine.query.ir.expressions import Column
-from exdbsql.engine.query.ir.plan import PointAccess, Project, Scan, Sort, walk
+from exdbsql.engine.query.ir.plan import PointAccess, Project, Scan, Sort, leading_scan, walk
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.rules.index_order import leading_scan
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -41,6 +40,11 @@ def top_rows(compiler: RowsCompiler, plan: Sort, count: str, keys: str, frame: F
             clauses.insert(1 if is_leading else len(clauses), f"if {test}")
             rows = f"({compiler.element(project, frame)} {compiler.streams.joined(clauses)})"
             return f"{top}.select({rows}, {count}, {keys})"
+    if project in compiler.module.pipelined:
+        rows = compiler.iterators.iterator(project, frame)
+        if plan.presorted:
+            return f"first_of_presorted(iter({rows}), {count}, {keys}, {plan.presorted})"
+        return f"TopRows().select(iter({rows}), {count}, {keys})"
     return f"first_rows({compiler.rows(project, frame)}, {count}, {keys})"
 
 

@@ -13,8 +13,9 @@ from typing import TYPE_CHECKING
 from exdbsql.engine.query.codegen.aggregates import null_tested
 from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, ColumnScan, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.harmless import is_harmless
-from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
+from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.functions.user_aggregates import UserAggregateRunner
@@ -33,6 +34,8 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.library.growing_aggregates import GROWING, Growing
+from exdbsql.engine.query.rules.window_order import lookahead
+from exdbsql.engine.query.runtime.ordered_rows import growing_prefixes
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -52,10 +55,32 @@ class WindowCompiler:
 
     def stream(self, plan: Window, frame: Frame) -> list[str]:
         """Clauses that walk over the rows of the child, and one tuple of the functions' values for each."""
+        if plan.presorted:
+            return self._on_demand(plan, frame)
         source = _Rows.of(self, plan.child, frame)
         columns = self._columns(plan, source)
         target = self.streams.variable(plan.rel, "window", frame)
         return [f"for {source.row}, {target} in zip({source.rows}, zip({', '.join(columns)}))"]
+
+    def _on_demand(self, plan: Window, frame: Frame) -> list[str]:
+        """Clauses over a generator that computes the functions for ever longer prefixes of an ordered input."""
+        module, streams, compiler = self.module, self.streams, self.streams.expressions(frame)
+        clauses = streams.stream(plan.child, frame)
+        row, target = f"({streams.pattern(plan.child, frame)})", streams.variable(plan.rel, "window", frame)
+        pairs = f"(({key_of(plan.presorted, compiler)}, {row}) {streams.joined(clauses)})"
+        offsets = [compiler.value(offset) for call in plan.calls for offset in lookahead(call) or ()]
+        prefixes = f"{module.bind('growing_prefixes', growing_prefixes)}({', '.join([pairs, *offsets])})"
+        name, rows, start, stop = map(module.name, ("windows", "prefix", "start", "stop"))
+        body = Frame(module, [], frame.env)
+        source = _Rows(self, body)
+        source.rows, source.row, source.size = rows, row, f"len({rows})"
+        results = body.assign("results", f"list(zip({', '.join(self._columns(plan, source))}))[{start}:{stop}]")
+        body.add(f"yield from zip({rows}[{start}:{stop}], {results})")
+        if plan.run_condition is not None:
+            body.add(f"if not all({compiler.true(plan.run_condition)} for {target} in {results}): break")
+        loop = [f"for {rows}, {start}, {stop} in {prefixes}:", *indented(body.lines)]
+        frame.define(name, [], Frame(module, loop), "None")
+        return [f"for {row}, {target} in {name}()"]
 
     def over_columns(self, plan: Window, wanted: Sequence[Expr], frame: Frame) -> WindowColumns | None:
         """The rows as columns, where `wanted` needs nothing but columns of a whole table and values of the functions."""

@@ -10,12 +10,27 @@ from collections.abc import Callable
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Exists, InSubquery, Logical, Quantified
-from exdbsql.engine.query.ir.plan import Aggregate, Derived, Filter, Join, Limit, Plan, Scan, Sort, walk
+from exdbsql.engine.query.ir.plan import (
+    Aggregate,
+    Cut,
+    Derived,
+    Filter,
+    Join,
+    Limit,
+    LimitWithTies,
+    Plan,
+    Scan,
+    Sort,
+    Window,
+    walk,
+)
 from exdbsql.engine.query.rules import (
     access_paths,
     common_conditions,
     constant_conditions,
+    early_stop,
     equal_constants,
+    extremes,
     hashed_exists,
     in_subqueries,
     index_joins,
@@ -27,8 +42,11 @@ from exdbsql.engine.query.rules import (
     one_time_filters,
     plain_exists,
     pushdown,
+    rank_limits,
+    row_groups,
     subquery_filters,
     subquery_limits,
+    unused_sort_keys,
     value_lists,
 )
 from exdbsql.engine.query.rules.common import Rule, Statistics
@@ -48,7 +66,12 @@ RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (equal_constants.apply, (Join,)),
     (join_order.apply, (Join,)),
     (hashed_exists.apply, (Exists,)),
-    (index_order.apply, (Sort, Aggregate, Limit)),
+    (extremes.apply, (Aggregate,)),
+    (early_stop.apply, (Limit, LimitWithTies)),
+    (rank_limits.apply, (Window,)),
+    (index_order.apply, (Sort,)),
+    (unused_sort_keys.apply, (Cut,)),
+    (row_groups.apply, (Aggregate,)),
     (late_subqueries.apply, (Sort,)),
     (index_joins.apply, (Join,)),
     (access_paths.apply, (Scan,)),

@@ -177,10 +177,10 @@ class Pricing:
 def is_blocking(node: Plan) -> bool:
     """Whether a node reads all its input before it gives a row."""
     match node:
-        case p.Sort():
+        case p.Sort() | p.Window():
             return not node.presorted
         case p.Aggregate():
-            return not node.per_row
+            return not (node.per_row or node.presorted)
         case p.SetOperation():
-            return node.op != "UNION" or not node.every
-    return isinstance(node, (p.Window, p.GroupingSets))
+            return node.op != "UNION"
+    return isinstance(node, p.GroupingSets)

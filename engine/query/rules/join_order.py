@@ -169,10 +169,3 @@ def _subqueries(condition: Expr) -> tuple[Plan, ...]:
 def is_costly(condition: Expr) -> bool:
     """Whether a condition runs a subquery for each row."""
     return bool(used_rels(_subqueries(condition)))
-
-
-def led_by(plan: Plan, rel: int, share: float, statistics: Statistics) -> tuple[Plan, float] | None:
-    """A stream that relation `rel` leads, and the cost that it saves if only a `share` of its rows is read."""
-    whole = ordered(plan, statistics)
-    led = whole and ordered(plan, statistics, first=rel, wanted=whole.rows * share)
-    return (led.plan, whole.cost - led.cost + led.leading_cost) if whole and led else None

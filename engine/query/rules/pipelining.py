@@ -5,6 +5,9 @@ not read must not be locked, call a volatile function or raise an error. Every n
 pipelined, unless a node on that path needs its whole input: a sort, an aggregate, a window, INTERSECT, EXCEPT, a full
 join or the build side of a hash join. Other nodes build lists, which is faster.
 
+Sorts, groups and windows with an ordered input need only a part of it. An aggregate and a top-N sort read all their
+input, but do not keep it, so series and subqueries hand their rows on to them.
+
 In the streaming form of a query, the client is such a reader too.
 """
 
@@ -32,6 +35,7 @@ from exdbsql.engine.query.ir.plan import (
     Recursive,
     Scan,
     SetOperation,
+    Sort,
     Values,
     Window,
     With,
@@ -51,6 +55,7 @@ from exdbsql.schema.base.recursion import recursive
 
 _MOST_SUBQUERIES: Final = 100
 """Nested generators use the stack, so a statement with more pipelined subqueries than this builds lists instead."""
+_FIRST_ROWS: Final = 32
 
 
 class Pipelining:
@@ -66,10 +71,15 @@ class Pipelining:
         self.fetched: Plan | None = None
         self._ctes: dict[int, Plan] = {}
         self._decided: dict[int, bool] = {}
+        self._partly_read: set[int] = set()
         self._wanted: Expr | None = None
 
     def __contains__(self, plan: Plan) -> bool:
         return self._decided.get(id(plan), False)
+
+    def first_rows(self, plan: Plan) -> int:
+        """How many rows of a pipelined node to read at first, or 0 if its reader takes all."""
+        return _FIRST_ROWS if id(plan) in self._partly_read else 0
 
     def analyse(self, bound: BoundStatement, *, is_fetched: bool = False) -> None:
         """Find the nodes of a statement. They are remembered by identity, so the statement must stay alive.
@@ -96,10 +106,49 @@ class Pipelining:
         for number, _, cte in (table for node in nodes if isinstance(node, With) for table in node.ctes):
             if number in self.spooled:  # A repeated subquery has several copies of its tables.
                 self._visit_query(cte)
+        for node in nodes:
+            if type(node) in (Limit, LimitWithTies, Aggregate, Window):
+                self._avoid_input_list(node)
         if sum(node in self for node in nodes if isinstance(node, (Derived, CteScan))) > _MOST_SUBQUERIES:
             self._decided.clear()
             self.spooled.clear()
             self.fetched = None
+
+    def _avoid_input_list(self, reader: Plan) -> None:
+        """Pipeline the input of a node that reads only a part of it, or does not keep it."""
+        match reader:
+            case Limit(limit=None):
+                pass
+            case Limit(child=Sort(presorted=0, child=source)) | Aggregate(presorted=(), child=source):
+                if any(isinstance(node, (FunctionScan, ProjectSet, Derived)) for node in walk(source)):
+                    self._hand_on(source)
+            case Limit(child=Sort(child=source) | source) | LimitWithTies(child=source):
+                self._read_partly(source)
+            case Aggregate(child=source) | Window(presorted=(_, *_), child=source):
+                self._read_partly(source)
+
+    @recursive
+    def _read_partly(self, plan: Plan) -> None:
+        match plan:
+            case Project(child=OneRow() | Aggregate(keys=())):
+                return
+            case Project() | Filter() | ProjectSet() | Cut() | Distinct() | Limit(limit=None, locks=()):
+                self._read_partly(plan.child)
+            case Sort():
+                if plan.presorted:
+                    self._read_partly(plan.child)
+            case Derived(plan=source) | With(body=source) | Join(kind="inner" | "left", left=source):
+                self._read_partly(source)
+            case SetOperation(op="UNION"):
+                self._read_partly(plan.left)
+                self._read_partly(plan.right)
+            case Limit(limit=None):
+                self._read_partly(plan.child)
+                return
+            case _:
+                return
+        self._decided[id(plan)] = True
+        self._partly_read.add(id(plan))
 
     def on_demand(self, source: Plan) -> None:
         """After `analyse`, also pipeline the source of a change that takes its rows one by one."""

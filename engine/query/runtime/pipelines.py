@@ -58,12 +58,12 @@ def numbered_rows(rows: Iterable[Row]) -> Iterator[Row]:
     return ((*row, number) for number, row in enumerate(yielding(rows), 1))
 
 
-def distinct_rows(rows: Iterable[Row]) -> Iterator[Row]:
-    """The first occurrence of each row."""
+def distinct_rows(rows: Iterable[Row], key_of: Callable[[Row], Any] = tuple) -> Iterator[Row]:
+    """The first row of each key. The default key is the whole row."""
     seen = set()
     for row in yielding(rows):
-        if row not in seen:
-            seen.add(row)
+        if (key := key_of(row)) not in seen:
+            seen.add(key)
             yield row
 
 

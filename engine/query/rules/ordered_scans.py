@@ -1,0 +1,108 @@
+"""Finds the index range that returns the rows of a table in the order of some sort keys, and prices it.
+
+After the key parts that conditions fix, the index must match the leading sort keys in sequence. Directions must all
+agree or all be reversed, and any NULLs must be at the same end. After a unique key, all sort keys of the same table
+match.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from exdbsql.engine.query.ir.plan import Scan, SortKey, used_rels
+from exdbsql.engine.query.rules import join_costs
+from exdbsql.engine.query.rules.access_paths import SOME_ROWS, OrderedPath, best_path, ordered_path
+from exdbsql.engine.query.rules.candidate_indexes import candidate_indexes, distinct_values
+from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.engine.query.rules.sort_keys import Demand
+
+_SORT_ROW: Final = 25.0
+_TOP_ROW: Final = 3.0
+
+
+class OrderedScan(NamedTuple):
+    """A scan by `range`, whose rows are ordered by `width` sort keys. These match `parts` parts of the index key."""
+
+    scan: Scan
+    range: OrderedPath
+    width: int
+    parts: int
+
+
+class Priced(NamedTuple):
+    """The `cost` of the `share` of an ordered scan that its reader needs."""
+
+    found: OrderedScan
+    share: float
+    cost: float
+
+
+def ordered_scans(scan: Scan, keys: Sequence[SortKey], statistics: Statistics) -> Iterator[OrderedScan]:
+    """A scan for each index that gives the order of at least the first key."""
+    if scan.access is not None or scan.keyed:
+        return
+    for candidate in candidate_indexes(scan, statistics, scan.filters):
+        if any(part.is_same(keys[0].expr) for part in candidate.keys):
+            found = ordered_path(candidate, scan, statistics)
+            if found and (matched := _matched(scan, found, keys)):
+                yield matched
+
+
+def _matched(scan: Scan, found: OrderedPath, keys: Sequence[SortKey]) -> OrderedScan | None:
+    candidate = found.path.candidate
+    is_unique = candidate.unique and not any(part.expr.nullable for part in candidate.keys)
+    reverse, parts, width = False, 0, 0
+    for key in keys:
+        is_decided = parts == len(found.order) and is_unique and used_rels(key.expr) == {scan.rel}
+        if not is_decided and not any(part.is_same(key.expr) for part in found.fixed):
+            if parts == len(found.order) or not (part := found.order[parts]).is_same(key.expr):
+                break
+            turned = part.descending is not key.descending
+            has_nulls = part.expr.nullable and (parts > 0 or not found.not_null)
+            if (parts and turned is not reverse) or (has_nulls and (part.nulls_first != turned) != key.nulls_first):
+                break
+            reverse, parts = turned, parts + 1
+        width += 1
+    if not parts:
+        return None
+    access = replace(found.access, reverse=reverse, is_ordered=True)
+    return OrderedScan(scan.by(access, found.path.ensured), found, width, len(found.fixed) + parts)
+
+
+def cheapest(scans: Sequence[OrderedScan], width: int, rows: float, demand: Demand, statistics: Statistics) -> Priced:
+    """The best scan to lead a stream of `rows` rows that must be sorted by `width` keys."""
+
+    def priced(found: OrderedScan) -> Priced:
+        path, scan = found.range.path, found.scan
+        share = 1.0 if demand.rows is None else demand.rows / rows
+        has_ties = found.width < width or demand.is_grouped
+        if has_ties:
+            ties = statistics.row_count(scan.table) / distinct_values(path.candidate, found.parts, scan, statistics)
+            share += ties / max(1.0, path.rows)
+        share = min(1.0, share)
+        reading = path.rows * (join_costs.SEEK_ROW + join_costs.FILTER * len(scan.filters))
+        return Priced(found, share, path.lookups * join_costs.RANGE + share * (reading + has_ties * rows * _SORT_ROW))
+
+    return min(map(priced, scans), key=attrgetter("cost"))
+
+
+def growth(scan: Scan, statistics: Statistics) -> float:
+    """The factor by which access paths overestimate a small table."""
+    return max(1.0, SOME_ROWS / max(1, statistics.row_count(scan.table)))
+
+
+def cost_of_reading(scan: Scan, statistics: Statistics) -> float:
+    """The cost of all rows of a scan, in any order."""
+    tests = join_costs.FILTER * len(scan.filters)
+    if scan.filters and (path := best_path(scan, statistics)):
+        return path.cost + path.rows * tests
+    return max(SOME_ROWS, statistics.row_count(scan.table)) * (join_costs.ROW + tests)
+
+
+def cost_of_sorting(rows: float, demand: Demand) -> float:
+    """The work that the reader of `rows` rows has if they are not ordered."""
+    is_top_n = demand.rows is not None and demand.rows * 20 <= rows and not demand.is_grouped
+    return rows * (_TOP_ROW if is_top_n else _SORT_ROW)
