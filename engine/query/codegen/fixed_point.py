@@ -185,7 +185,7 @@ class FixedPoint:
             own = {i: module.name(f"group_{module.label(name)}") for i, name in self.fixed.items() if i in self.lists}
             picked = ", ".join(f"{pick}({name})" for name in self.lists.values())
             places = f"{module.bind('places_in', places_in)}({members})"
-            loops += f" for {pick} in ({places},) for {', '.join(own.values())}, in (({picked}),)"
+            loops += f" for {pick} in ({places},) for {', '.join(own.values())}, in (({picked},),)"
             self.lists = own
         frame.add(f"{groups} = defaultdict(list)")
         frame.lines += append_to_lists(module, [self._loop(sources), *tests], groups, key_code, member)
