@@ -2,38 +2,55 @@
 
 The state is a few slots: local variables for a single group, or else the items of a list. Calls share equal slots, so
 ``sum(x)``, ``avg(x)`` and ``count(x)`` together need one total and one count.
+
+Aggregates of one expression over a columnar scan add a list of values at a time, because those loops run in C.
 """
 
 from __future__ import annotations
 
 from math import isfinite
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, indented, nested_loops
+from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, append_to_lists, indented, nested_loops
 from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, provided_rels
 from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.runtime.aggregation import grouped_batches
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
 
+
+class _Slot(NamedTuple):
+    """Source of the initial value of a slot, and of the lines that add one value or a nonempty list to it."""
+
+    initial: str
+    add_one: str
+    add_list: str
+
+
 _SLOTS: Final = {
-    "count": ("0", "{slot} += 1"),
-    "total": ("0", "{slot} += {value}"),
-    "float": ("0.0", "{slot} = {slot} + {value} if {isfinite}({slot} + {value}) else sum_float(({slot}, {value}))"),
-    "min": ("None", "if {slot} is None or {value} < {slot}: {slot} = {value}"),
-    "max": ("None", "if {slot} is None or {value} > {slot}: {slot} = {value}"),
-    "set": ("set()", "{slot}.add({value})"),
+    "count": _Slot("0", "{0} += 1", "{0} += len({1})"),
+    "total": _Slot("0", "{0} += {1}", "{0} += sum({1})"),
+    "float": _Slot(
+        "0.0", "{0} = {0} + {1} if {isfinite}({0} + {1}) else sum_float(({1},), {0})", "{0} = sum_float({1}, {0})"
+    ),
+    "min": _Slot(
+        "None", "if {0} is None or {1} < {0}: {0} = {1}", "{0} = min({1} if {0} is None else ({0}, min({1})))"
+    ),
+    "max": _Slot(
+        "None", "if {0} is None or {1} > {0}: {0} = {1}", "{0} = max({1} if {0} is None else ({0}, max({1})))"
+    ),
+    "set": _Slot("set()", "{0}.add({1})", "{0}.update({1})"),
 }
-"""For each kind of slot, its initial value and the line that adds a value to it."""
 
 _RESULTS: Final = {
     "len({0})": ("{0}", "count"),
-    "sum_bigint({0})": ("(sum_bigint(({0},)) if {1} else None)", "total", "any"),
+    "sum_bigint({0})": ("({0} if {1} else None)", "total", "any"),
     "sum_numeric({0})": ("(exact_sum({0}) if {1} else None)", "total", "any"),
     "avg_numeric({0})": ("(numeric_divide(exact_sum({0}), {1}) if {1} else None)", "total", "count"),
     "sum_float({0})": ("({0} if {1} else None)", "float", "any"),
@@ -73,6 +90,8 @@ class Accumulators:
         self._initial: dict[str, str] = {}
         self._inputs: dict[tuple[Expr | None, Expr | None, int], dict[str, str]] = {}
         """The slots by kind, for each FILTER and argument. The number separates volatile calls."""
+        self._results = [self._result(call, number) for number, call in enumerate(plan.calls, 1)]
+        self._hashed = [one for one in plan.keys if one not in dependent]
 
     def rows(self, clauses: list[str]) -> str:
         """The variable of the list of groups, given the clauses of the input."""
@@ -80,28 +99,48 @@ class Accumulators:
         if len(clauses) > MOST_LOOPS:
             bound = ", ".join(frame.columns.values() or [frame.env[rel] for rel in provided_rels(self._plan.child)])
             clauses = [f"for ({bound}) in (({bound}) {self._streams.joined(clauses)})"]
-        results = [self._result(call, number) for number, call in enumerate(self._plan.calls, 1)]
         steps = [line for (test, arg, _), slots in self._inputs.items() for line in self._steps(test, arg, slots)]
-        if self._plan.keys:
-            return self._by_keys(with_yield_points(clauses), steps, results)
-        frame.lines += [f"{slot} = {value}" for slot, value in self._initial.items()]
-        frame.lines += nested_loops(with_yield_points(clauses), steps)
-        return frame.assign("grouped", f"[({', '.join(results)},)]")
+        return self._groups(with_yield_points(clauses), key_of(self._hashed, self._compiler), steps)
 
-    def _by_keys(self, clauses: list[str], steps: list[str], results: list[str]) -> str:
-        frame, state, key = self._frame, self._state, self._module.name("key")
-        hashed = [one for one in self._plan.keys if one not in self._dependent]
+    def rows_in_batches(self, clauses: list[str], columns: list[str], arg: Expr | None) -> str:
+        """Like `rows`, for clauses over the lists in `columns`. No call has a FILTER or another argument than `arg`."""
+        module = self._module
+        fill, lists, key, values = map(module.name, ("fill", "lists", "key", "values"))
+        value = "None" if arg is None else self._compiler.value(arg)
+        if self._hashed:
+            body = append_to_lists(module, clauses, lists, key_of(self._hashed, self._compiler), value)
+        else:
+            body = [f"{lists}[None] = [{value} {self._streams.joined(clauses)}]"]
+        self._frame.define(fill, [lists, *columns], Frame(module, body), "None")
+        of_rows, of_values = list[str](), list[str]()
+        for (_, one, _), slots in self._inputs.items():
+            lines = of_values if one and one.nullable else of_rows
+            lines += [_SLOTS[kind].add_list.format(slot, values) for kind, slot in slots.items()]
+        if of_values:
+            of_rows += [f"if {values} := [value for value in {values} if value is not None]:", *indented(of_values)]
+        batches = f"{module.bind('grouped_batches', grouped_batches)}({fill}, {', '.join(columns)})"
+        return self._groups([f"for {key}, {values} in {batches}", f"if {values}", YIELD_CLAUSE], key, of_rows)
+
+    def _groups(self, clauses: list[str], code: str, steps: list[str]) -> str:
+        """Run `steps` on the state of the group whose key `code` computes."""
+        frame, state, hashed, key = self._frame, self._state, self._hashed, self._module.name("key")
+        if not hashed:
+            frame.lines += [f"{slot} = {value}" for slot, value in self._initial.items()]
+            frame.lines += nested_loops(clauses, steps)
+            return frame.assign("grouped", f"[({', '.join(self._results)},)]")
         parts = iter([key] if len(hashed) == 1 else [f"{key}[{at}]" for at in range(len(hashed))])
         keys = [self._slot(self._compiler.value(k)) if k in self._dependent else next(parts) for k in self._plan.keys]
-        code, initial = key_of(hashed, self._compiler), f"[{', '.join(self._initial.values())}]"
+        initial = f"[{', '.join(self._initial.values())}]"
         if self._dependent:
             groups = frame.assign("groups", "{}")
             find = [f"if ({state} := {groups}.get({key} := {code})) is None: {state} = {groups}[{key}] = {initial}"]
         else:
-            groups = frame.assign("groups", f"defaultdict(lambda: {initial})")
+            groups = frame.assign(
+                "groups", f"defaultdict(lambda: {initial})" if "set()" in initial else f"defaultdict({initial}.copy)"
+            )
             find = [f"{state} = {groups}[{code}]"]
         frame.lines += nested_loops(clauses, find + steps)
-        values = ", ".join(keys + results)
+        values = ", ".join(keys + self._results)
         return frame.assign("grouped", f"[({values},) for {key}, {state} in {groups}.items() {YIELD_CLAUSE}]")
 
     def _slot(self, initial: str) -> str:
@@ -128,7 +167,7 @@ class Accumulators:
             kind = "count"
         slots = self._inputs.setdefault((call.condition, arg, number), {})
         if kind not in slots:
-            slots[kind] = self._slot(_SLOTS[kind][0])
+            slots[kind] = self._slot(_SLOTS[kind].initial)
         return slots[kind]
 
     def _steps(self, condition: Expr | None, arg: Expr | None, slots: dict[str, str]) -> list[str]:
@@ -137,7 +176,7 @@ class Accumulators:
         if arg is not None and not value.isidentifier() and (arg.nullable or [*slots] not in (["total"], ["set"])):
             code, value = value, self._module.name("value")
             first = [f"{value} = {code}"]
-        names = {"value": value, "isfinite": self._module.bind("isfinite", isfinite) if "float" in slots else ""}
-        lines = [_SLOTS[kind][1].format(slot=slot, **names) for kind, slot in slots.items()]
+        test = self._module.bind("isfinite", isfinite) if "float" in slots else ""
+        lines = [_SLOTS[kind].add_one.format(slot, value, isfinite=test) for kind, slot in slots.items()]
         lines = first + ([f"if {value} is not None:", *indented(lines)] if arg and arg.nullable else lines)
         return lines if condition is None else [f"if {self._compiler.true(condition)}:", *indented(lines)]

@@ -82,6 +82,9 @@ class AggregateCompiler:
             ):
                 return self._column_totals(plan, found, inner)
             clauses, pattern = self._column_stream(plan, found, inner)
+            if _suits_batches(plan, found):
+                totals = Accumulators(self.streams, plan, set(), inner)
+                return totals.rows_in_batches(clauses, column_lists(found, inner), _only_argument(plan.calls))
         return self._grouped(plan, clauses, pattern, frame, inner)
 
     def _column_totals(self, plan: Aggregate, found: ColumnScan, frame: Frame) -> str:
@@ -343,6 +346,15 @@ class AggregateCompiler:
         for arguments in sort_passes(columns):
             code = f"sorted_in_runs({code}{arguments})"
         return f"list(map(itemgetter(0), {code}))"
+
+
+def _suits_batches(plan: Aggregate, found: ColumnScan) -> bool:
+    """Whether lists of one value per row are the fastest way to aggregate a columnar scan."""
+    if all(map(_is_plain_count, plan.calls)):
+        return bool(plan.calls and found.scan.filters)
+    if plan.keys and len(plan.calls) == 1 and _is_whole_numeric_sum(plan.calls[0]):
+        return False
+    return _only_argument(plan.calls) is not None and all(map(can_accumulate, plan.calls))
 
 
 def _reads_whole_column(call: AggregateCall) -> bool:

@@ -69,10 +69,10 @@ class RowsCompiler:
                 return self._values(plan, frame)
             case Sort():
                 return self._sort(plan, frame)
-            case Distinct(on=None, child=Project(exprs=(only,)) as project):
+            case Distinct(on=None, child=Project(exprs=(only,)) as project) if project not in self.module.pipelined:
                 return self._distinct_values(project, only, frame)
             case Distinct(on=None):
-                return f"list(dict.fromkeys(yielding({self.rows(plan.child, frame)})))"
+                return f"list(dict.fromkeys(yielding({self.iterators.iterator(plan.child, frame)})))"
             case Distinct():
                 assert plan.on is not None
                 return f"distinct_on({self.rows(plan.child, frame)}, itemgetter({', '.join(map(str, plan.on))}))"

@@ -39,6 +39,7 @@ from exdbsql.engine.query.ir.plan import (
     Values,
     Window,
     With,
+    provided_rels,
     used_rels,
     walk,
 )
@@ -56,6 +57,7 @@ from exdbsql.schema.base.recursion import recursive
 _MOST_SUBQUERIES: Final = 100
 """Nested generators use the stack, so a statement with more pipelined subqueries than this builds lists instead."""
 _FIRST_ROWS: Final = 32
+_READERS: Final = frozenset((Limit, LimitWithTies, Aggregate, Window, Distinct, Filter))
 
 
 class Pipelining:
@@ -106,26 +108,17 @@ class Pipelining:
         for number, _, cte in (table for node in nodes if isinstance(node, With) for table in node.ctes):
             if number in self.spooled:  # A repeated subquery has several copies of its tables.
                 self._visit_query(cte)
+        has_sources = not {FunctionScan, ProjectSet, Derived}.isdisjoint(map(type, nodes))
         for node in nodes:
-            if type(node) in (Limit, LimitWithTies, Aggregate, Window):
-                self._avoid_input_list(node)
+            if type(node) in _READERS:
+                if source := _partly_read_input(node):
+                    self._read_partly(source)
+                elif has_sources and (source := _discarded_input(node)):
+                    self._hand_on(source)
         if sum(node in self for node in nodes if isinstance(node, (Derived, CteScan))) > _MOST_SUBQUERIES:
             self._decided.clear()
             self.spooled.clear()
             self.fetched = None
-
-    def _avoid_input_list(self, reader: Plan) -> None:
-        """Pipeline the input of a node that reads only a part of it, or does not keep it."""
-        match reader:
-            case Limit(limit=None):
-                pass
-            case Limit(child=Sort(presorted=0, child=source)) | Aggregate(presorted=(), child=source):
-                if any(isinstance(node, (FunctionScan, ProjectSet, Derived)) for node in walk(source)):
-                    self._hand_on(source)
-            case Limit(child=Sort(child=source) | source) | LimitWithTies(child=source):
-                self._read_partly(source)
-            case Aggregate(child=source) | Window(presorted=(_, *_), child=source):
-                self._read_partly(source)
 
     @recursive
     def _read_partly(self, plan: Plan) -> None:
@@ -178,6 +171,8 @@ class Pipelining:
                 streams = self._hand_on(plan.plan)
             case Join(kind="inner" | "left"):
                 streams = self._hand_on(plan.left)
+                if isinstance(plan.right, FunctionScan) and used_rels(plan.right) & provided_rels(plan.left):
+                    self._hand_on(plan.right)
             case SetOperation(op="UNION", every=True):
                 streams = self._hand_on(plan.left) | self._hand_on(plan.right)
             case With():
@@ -248,6 +243,28 @@ class Pipelining:
     def _reads_working_table(self, scan: CteScan) -> bool:
         cte = self._ctes[scan.cte]
         return isinstance(cte, Recursive) and cte.table_rel == scan.table_rel
+
+
+def _partly_read_input(reader: Plan) -> Plan | None:
+    """The input of a node that may stop before its end."""
+    match reader:
+        case Limit(limit=None) | Limit(child=Sort(presorted=0)):
+            return None
+        case Limit(child=Sort(child=source) | source) | LimitWithTies(child=source):
+            return source
+        case Aggregate() | Window() if reader.presorted:
+            return reader.child
+    return None
+
+
+def _discarded_input(reader: Plan) -> Plan | None:
+    """The input of a node that may keep few of its rows."""
+    match reader:
+        case Limit(limit=Expr(), child=Sort(child=source)) | Limit(locks=(), child=source):
+            return source
+        case Aggregate() | Distinct(on=None) | Filter(child=FunctionScan(), is_one_time=False):
+            return reader.child
+    return None
 
 
 def _alternates(plan: Project) -> bool:

@@ -1,8 +1,8 @@
 """Aggregates over lists of values that are not NULL; an empty list gives NULL, except for counts."""
 
 import math
-from collections import deque
-from collections.abc import Sequence
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal, getcontext, localcontext
 from operator import mul, ne
 from typing import Any, AnyStr, Final
@@ -23,6 +23,23 @@ from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.special_numbers import ordered_float, special
 
 _ZERO: Final = Decimal(0)
+BATCH_ROWS: Final = 2**17
+_ROWS_PER_GROUP: Final = 32
+
+
+def grouped_batches(fill: Callable[..., None], *columns: list[Any]) -> Iterator[tuple[Any, list[Any]]]:
+    """Yield (key, values) for all rows of some columns. A key recurs, so that few values per group are held at a time.
+
+    `fill` gets the lists by key and a slice of each column, and appends the values of these rows.
+    """
+    lists: dict[Any, list[Any]] = defaultdict(list)
+    first_held = 0
+    for start in range(0, len(columns[0]), BATCH_ROWS):
+        if start - first_held >= _ROWS_PER_GROUP * len(lists):
+            yield from lists.items()
+            lists, first_held = defaultdict(list), start
+        fill(lists, *[one[start : start + BATCH_ROWS] if len(one) > BATCH_ROWS else one for one in columns])
+    yield from lists.items()
 
 
 def sum_bigint(values: Sequence[int]) -> int | None:
@@ -57,12 +74,12 @@ def _exact_sum(values: Sequence[int | Decimal]) -> Decimal:
         return exact_sum(sum(values, _ZERO))
 
 
-def sum_float(values: Sequence[float]) -> float | None:
-    """Sum of floats."""
+def sum_float(values: Sequence[float], start: float = 0.0) -> float | None:
+    """Sum of floats, added to `start`."""
     if not values:
         return None
-    total = sum(values)
-    return total if math.isfinite(total) else check_float(total, *values)
+    total = sum(values, start)
+    return total if math.isfinite(total) else check_float(total, start, *values)
 
 
 def avg_numeric(values: Sequence[int | Decimal]) -> Decimal | None:

@@ -130,7 +130,7 @@ class TopRows:
             last = best[-1][keys[0][0]]
             if last is not None:
                 self.cutoff = last
-            size += size // 2
+            size = min(size + size // 2, max(count, _FEW) * 4)
 
 
 def first_of_presorted(rows: Iterator[Any], count: int | None, keys: Sequence[Key], presorted: int) -> list[Any]:
