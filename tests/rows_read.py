@@ -1,5 +1,7 @@
 """Counts the rows that statements read through the storage interface.
 
+Example:
+
     @pytest.fixture(scope="module")
     def sizes():
         with two_sizes("CREATE TABLE t AS SELECT generate_series(1, {ROWS}) AS id; CREATE INDEX ON t (id)") as sizes:

@@ -13,9 +13,10 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parent))
 
 from sqlgen.pairs import Disagreement
+from sqlgen.rule_sets import run_planned
 from sqlgen.runs import run_changes, run_effects, run_indexed, run_queries
 
-RUNS = {run_queries: 120, run_changes: 40, run_indexed: 200}
+RUNS = {run_queries: 120, run_changes: 40, run_indexed: 200, run_planned: 60}
 if os.environ.get("EXDBSQL_POSTGRESQL"):
     RUNS[run_effects] = 100
 
