@@ -63,6 +63,10 @@ class Reads(View):
         rows = Reads.get_each(self, store, keys) if store in self.by_table else store.get_many(keys, self.snapshot)
         return [*filter(None, rows)]
 
+    def get_many_items(self, store: TableStore, keys: Collection[Key]) -> list[tuple[Key, Row]]:
+        """As `get_many`, with the keys."""
+        return [(key, row) for key, row in zip(keys, self.get_each(store, keys), strict=True) if row is not None]
+
     def get_each(self, store: TableStore, keys: Collection[Key]) -> list[Row | None]:
         """The row of each key, or None; in the order of the keys, which may repeat."""
         rows = store.get_many(keys, self.snapshot)
@@ -174,9 +178,9 @@ class Reads(View):
         order.
 
         Bounds speak of values, whatever the direction of the columns; None is no bound. For an index of several columns
-        they are tuples: prefixes of its columns, equal except in their last part. A row with NULL in a column that a
-        bound speaks of is out; without bounds, NULLs sort last, or first where descending. `reverse` reads the index
-        backwards. Without `nulls`, rows with NULL in the column behind the common prefix are left out.
+        they are tuples: prefixes of its columns, equal except in their last part. None in their common prefix finds
+        NULL. A row with NULL in a bounded column is out; without bounds, NULLs sort last, or first where descending.
+        `reverse` reads the index backwards. Without `nulls`, rows with NULL behind the common prefix are left out.
 
         At most `limit` rows are returned. With `any_order`, the caller reads all rows and ignores their order.
         """
@@ -189,8 +193,8 @@ class Reads(View):
             if low != high:
                 prefix, nulls = max(prefix, high or (), key=len)[:-1], False
             if None in prefix:
-                return ()
-            if (
+                prefix = order.entry(prefix)
+            elif (
                 nulls
                 and order.uniform_from <= len(prefix) == index.split
                 and low_inclusive

@@ -11,17 +11,22 @@ from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import RangeAccess, Scan, SeekAccess
+from exdbsql.engine.query.rules.index_conditions import is_null_value
 
 
 @immutable
 class IndexRange:
-    """The source of a range. It is invalid if one of the tests in `unusual` holds, such as that for a NULL bound."""
+    """The source of a range. It is invalid if one of the tests in `unusual` holds, such as that for a NULL bound.
+
+    With `is_wider`, it only encloses the ranges of the access path.
+    """
 
     index: Index
     unusual: list[str]
     prefix: str
     start: str
     stop: str
+    is_wider: bool
 
 
 def index_range(scan: Scan, module: Module, value: Callable[[Expr], str], by_table: str) -> IndexRange | None:
@@ -29,7 +34,9 @@ def index_range(scan: Scan, module: Module, value: Callable[[Expr], str], by_tab
     access = scan.access
     if isinstance(access, SeekAccess):
         access = RangeAccess(access.index, access.key[-1], access.key[-1], True, True, prefix=access.key[:-1])
-    if not isinstance(access, RangeAccess) or access.lists or access.pattern or not is_harmless(access):
+    if not isinstance(access, RangeAccess) or access.lists or not is_harmless(access):
+        return None
+    if any(map(is_null_value, access.prefix)) or (access.alternatives and not (access.low or access.high)):
         return None
     store = module.database.table(scan.table)
     index = store.primary if access.index is None else store.indexes[access.index]
@@ -62,4 +69,4 @@ def index_range(scan: Scan, module: Module, value: Callable[[Expr], str], by_tab
         return f"(({', '.join(probe)}, {after}), False)" if probe else "None"
 
     prefix = f"({', '.join(fixed[:grouped])})" if grouped else module.bind("ALL_GROUPS", ALL_GROUPS)
-    return IndexRange(index, unusual, prefix, source(start, False), source(stop, True))
+    return IndexRange(index, unusual, prefix, source(start, False), source(stop, True), bool(access.alternatives))

@@ -6,14 +6,12 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.term_search import Matches
-from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.index_ranges import index_range
+from exdbsql.engine.query.codegen.index_reads import Demand, IndexReads, key_of
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import (
     HashAccess,
-    ListAccess,
     Plan,
     PointAccess,
     RangeAccess,
@@ -29,27 +27,9 @@ from exdbsql.engine.query.ir.volatility import (
 )
 from exdbsql.engine.query.rules.index_order import leading_scan
 from exdbsql.engine.query.runtime.scans import count_in_index, filtered, filtered_by_key, scan_lazily
-from exdbsql.engine.query.runtime.searches import Searcher
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
-
-
-@immutable
-class Demand:
-    """What the consumer of a scan needs.
-
-    Attributes:
-        count: the source of the number of first rows that probably suffice, or empty.
-        is_exact: the scan must end after `count` rows.
-        any_order: all rows are read, and their order does not matter.
-        is_changed: the statement changes the table, so a cached list of its rows would not be reused.
-    """
-
-    count: str = ""
-    is_exact: bool = False
-    any_order: bool = False
-    is_changed: bool = False
 
 
 class ScanCompiler:
@@ -76,7 +56,7 @@ class ScanCompiler:
         """Like `expect_first`. Return whether the stream ends after `limit` rows, as an unfiltered index read does."""
         access = stream.access if isinstance(stream, Scan) and not (stream.filters or stream.keyed) else None
         is_exact = isinstance(access, SeekAccess) or (
-            isinstance(access, RangeAccess) and not (access.lists or access.pattern)
+            isinstance(access, RangeAccess) and not (access.lists or access.alternatives)
         )
         self._demand = leading_scan(stream), Demand(limit, is_exact)
         return is_exact
@@ -154,7 +134,7 @@ class ScanCompiler:
         bounds, unusual = "None, None", []
         if access is not None:
             found = index_range(plan, self.module, self.streams.expressions(frame).value, "txn.by_table")
-            if found is None or not found.index.is_primary:
+            if found is None or not found.index.is_primary or found.is_wider:
                 return ""
             bounds, unusual = f"{found.start}, {found.stop}", found.unusual
         inner = Frame(self.module, frame.lines, {plan.rel: "key"}, {(plan.rel, read[0]): "key"})
@@ -233,100 +213,8 @@ class ScanCompiler:
 
     def _found(self, plan: Scan, frame: Frame, demand: Demand, *, items: bool) -> str:
         """The iterable of the rows that an index finds, or of their items."""
-        compiler = self.streams.expressions(frame)
-        match plan.access:
-            case SeekAccess() as access:
-                suffix = "_items" if items else ""
-                index = self.module.index(plan.table, access.index)
-                call = f"{self.module.reader}.seek{suffix}({index}, {key_of(access.key, compiler)})"
-                if demand.is_exact:
-                    call = f"islice({call}, {demand.count})"
-                code = self._unless_null(call, access.key, compiler)
-            case ListAccess() as access:
-                code = self._listed(plan, access, compiler, items=items)
-            case RangeAccess() as access:
-                code = self._range(plan, access, compiler, demand, items=items)
-            case SearchAccess() as access:
-                searcher = Searcher(self.module.database.table(plan.table), access.branches, bool(demand.count), items)
-                operands = ", ".join(map(compiler.value, access.operands))
-                code = f"{self.module.bind('search', searcher.rows)}({self.module.reader}, txn, {operands})"
-            case access:
-                raise AssertionError(access)
-        return self.streams.iterable(code, access, frame)
-
-    def _unless_null(self, call: str, parts: Sequence[Expr | None], compiler: ExpressionCompiler) -> str:
-        """The call; nothing where a value that it compares with is NULL."""
-        tests = [f"{compiler.value(e)} is not None" for e in parts if e is not None and e.nullable]
-        return f"({call} if {' and '.join(tests)} else EMPTY)" if tests else call
-
-    def _listed(self, plan: Scan, access: ListAccess, compiler: ExpressionCompiler, *, items: bool) -> str:
-        keys = self._keys(access.key, access.lists, compiler)
-        if len(access.key) > 1:
-            keys = f"list({keys})"
-        if access.index is None:
-            call = f"{self.module.reader}.get_many({self.module.store(plan.table)}, {keys})"
-        else:
-            suffix = "_items" if items else ""
-            call = f"{self.module.reader}.seek_many{suffix}({self.module.index(plan.table, access.index)}, {keys})"
-        single = [None if is_list else e for e, is_list in zip(access.key, access.lists, strict=True)]
-        return self._unless_null(call, single, compiler)
-
-    def _keys(self, key: Sequence[Expr], lists: Sequence[bool], compiler: ExpressionCompiler) -> str:
-        """Source of the values of a key, of which some parts are lists: bare for one column, else tuples."""
-        if len(key) == 1:
-            return compiler.listed(key[0])
-        parts = [
-            compiler.listed(e) if is_list else f"({compiler.value(e)},)" for e, is_list in zip(key, lists, strict=True)
-        ]
-        return f"product({', '.join(parts)})"
-
-    def _range(
-        self, plan: Scan, access: RangeAccess, compiler: ExpressionCompiler, demand: Demand, *, items: bool
-    ) -> str:
-        """The call that reads a range of an index; a NULL bound finds nothing."""
-        index = self.module.index(plan.table, access.index)
-        hint = f", {demand.count}" if demand.is_exact else ", None, True" if demand.any_order else ""
-        bounds = [e for e in (access.low, access.high, access.pattern) if e is not None]
-        if access.lists:
-            call = self._ranges(access, index, compiler, items=items)
-            single = [e for e, is_list in zip(access.prefix, access.lists, strict=True) if not is_list]
-            return self._unless_null(call, [*single, *bounds], compiler)
-        prefix = [compiler.value(e) for e in access.prefix]
-        if access.pattern is not None:
-            given = f"({''.join(f'{code}, ' for code in prefix)})"
-            call = f"rows_like({self.module.reader}, {index}, {given}, {compiler.value(access.pattern)}{', True' if items else ''})"
-        else:
-            low = self._bound(access.low, prefix, plan, access, compiler)
-            high = self._bound(access.high, prefix, plan, access, compiler)
-            flags = f"{access.low_inclusive}, {access.high_inclusive}"
-            rest = f", {access.reverse}" if access.reverse or not access.nulls else ""
-            rest += "" if access.nulls else ", False"
-            if hint and not items:
-                rest = f", {access.reverse}, {access.nulls}{hint}"
-            call = f"{self.module.reader}.range{'_items' if items else ''}({index}, {low}, {high}, {flags}{rest})"
-        return self._unless_null(call, [*access.prefix, *bounds], compiler)
-
-    def _bound(
-        self, bound: Expr | None, prefix: list[str], plan: Scan, access: RangeAccess, compiler: ExpressionCompiler
-    ) -> str:
-        if bound is None and not prefix:
-            return "None"
-        parts = [*prefix, *([compiler.value(bound)] if bound is not None else [])]
-        return f"({', '.join(parts)},)" if self._width(plan, access) > 1 else parts[0]
-
-    def _width(self, plan: Scan, access: RangeAccess) -> int:
-        store = self.module.database.table(plan.table)
-        index = store.primary if access.index is None else store.indexes[access.index]
-        assert index is not None
-        return index.width
-
-    def _ranges(self, access: RangeAccess, index: str, compiler: ExpressionCompiler, *, items: bool) -> str:
-        keys = self._keys(access.prefix, access.lists, compiler)
-        if len(access.prefix) == 1:
-            keys = f"zip({keys})"
-        low, high = (f"({compiler.value(e)},)" if e is not None else "()" for e in (access.low, access.high))
-        flags = f"{access.low_inclusive}, {access.high_inclusive}"
-        return f"ranges({self.module.reader}, {index}, {keys}, {low}, {high}, {flags}{', True' if items else ''})"
+        reads = IndexReads(self.module, self.streams.expressions(frame), plan.table, demand, items)
+        return self.streams.iterable(reads.source(plan.access), plan.access, frame)
 
     # hash tables
 
@@ -357,9 +245,3 @@ def _has_simple_filters(plan: Scan) -> bool:
         return False
     has_subquery = any(isinstance(part, Plan) for part in walk(plan.filters))
     return not has_subquery and used_rels(plan.filters) == {plan.rel} and gives_the_same(plan.filters)
-
-
-def key_of(key: Sequence[Expr], compiler: ExpressionCompiler) -> str:
-    """Source of a key: bare for one column, else a tuple."""
-    codes = [compiler.value(k) for k in key]
-    return codes[0] if len(codes) == 1 else f"({', '.join(codes)})"

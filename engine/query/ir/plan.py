@@ -70,10 +70,10 @@ class ListAccess:
 
 @immutable
 class KeyTest:
-    """``key[part] op value``. `op` is a comparison, a pattern operator, or IS for an equality that matches NULL.
+    """``key[part] op value``. `op` is a comparison, a pattern operator, IS (an equality that matches NULL) or IS NOT.
 
     With `is_list`, `value` is an IN or = ANY condition, and one of its values must match. `cast` is the template of a
-    conversion of the key part, which the lookup inverts.
+    conversion of the key part, which the lookup inverts. `padding` is the length of a char(n) part.
     """
 
     part: int
@@ -81,19 +81,19 @@ class KeyTest:
     value: Expr
     is_list: bool = False
     cast: str = ""
+    padding: int = 0
 
 
 @immutable
 class RangeAccess:
     """A forward or backward index range scan. `index` is None for the primary key.
 
-    The leading columns equal `prefix`. The next column lies between the bounds or starts with the prefix of the LIKE
-    `pattern`. A prefix part flagged in `lists` is a value list, and the result then has no overall order. Without
-    `nulls`, rows with NULL in the next column are omitted. `fields` is as in `ListAccess`.
+    The leading columns equal `prefix`. The next column lies between the bounds. A prefix part flagged in `lists` is a
+    value list, and the result then has no overall order. Without `nulls`, rows with NULL in the next column are
+    omitted. `fields` is as in `ListAccess`.
 
     `alternatives` is an OR of ANDs that narrows the range to several smaller ones. These may hold rows that fail the
     tests and bounds, so the scan's filters decide. With `skips`, each value of the next column gets its own ranges.
-    `is_ordered` says that the plan relies on the order of the rows.
     """
 
     index: str | None
@@ -104,12 +104,10 @@ class RangeAccess:
     reverse: bool = False
     prefix: tuple[Expr, ...] = ()
     lists: tuple[bool, ...] = ()
-    pattern: Expr | None = None
     nulls: bool = True
     fields: tuple[int, ...] = ()
     alternatives: tuple[tuple[KeyTest, ...], ...] = ()
     skips: bool = False
-    is_ordered: bool = False
 
 
 @immutable
@@ -135,7 +133,7 @@ class SearchAccess:
 
 @immutable
 class TidAccess:
-    """At least the rows whose ``ctid`` is `value`. With `is_list`, `value` is an IN or = ANY condition."""
+    """The rows whose ``ctid`` is `value`. With `is_list`, `value` is an IN or = ANY condition."""
 
     value: Expr
     is_list: bool

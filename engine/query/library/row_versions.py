@@ -1,20 +1,66 @@
 """Computes ``ctid`` and ``xmin``. Rows store neither, so both derive from what all nodes have: the key and the values."""
 
+from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.txn.reads import Reads
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.types.codec import pack
 
 _HASHED: Final = 1 << 104
 """Marks an identifier that is a hash. It lies above all integer keys."""
 _FIRST_NORMAL_XID: Final = 3
+_MOST_RECENT_KEYS: Final = 50_000
+_LONGEST_RECENT_KEY: Final = 200
+_recent_keys: Final[dict[int, tuple[Any, ...]]] = {}
+"""Inverts the latest hashes. A statement usually looks up the identifiers that it has just read."""
 
 
 def row_identifier(*key: Any) -> int:
     """The ``ctid`` of a key. Non-negative integers keep their order, so row ids follow a node's order of insertion."""
     if len(key) == 1 and type(key[0]) is int and key[0] >= 0:
         return key[0]
-    return _HASHED | int.from_bytes(blake2b(pack(key), digest_size=13).digest())
+    packed = pack(key)
+    identifier = _HASHED | int.from_bytes(blake2b(packed, digest_size=13).digest())
+    if len(packed) <= _LONGEST_RECENT_KEY:
+        if len(_recent_keys) >= _MOST_RECENT_KEYS:
+            _recent_keys.clear()
+        _recent_keys[identifier] = key
+    return identifier
+
+
+class RowFinder:
+    """Finds the rows of one table by ``ctid``, during one statement. An unknown hash costs one scan of the keys."""
+
+    def __init__(self, txn: Reads, store: TableStore) -> None:
+        self._txn, self._store = txn, store
+        self._all_keys: dict[int, Key] | None = None
+
+    def rows(self, identifiers: Iterable[int | None], items: bool) -> list[Any]:
+        """The rows, or items, with some distinct identifiers."""
+        found, key_of = [], self._store.key_of
+        for identifier in yielding(identifiers):
+            key = None if identifier is None else self._key(identifier)
+            row = None if key is None else self._txn.get(self._store, key)
+            if row is not None and self._identifier(key_of(row) if key_of else key) == identifier:  # 1.0 equals 1
+                found.append((key, row) if items else row)
+        return found
+
+    def _identifier(self, key: Any) -> int:
+        return row_identifier(*key) if len(self._store.definition.key_positions) > 1 else row_identifier(key)
+
+    def _key(self, identifier: int) -> Any:
+        if identifier < _HASHED:
+            return identifier
+        if (recent := _recent_keys.get(identifier)) is not None:
+            return recent if len(recent) > 1 else recent[0]
+        if self._all_keys is None:
+            key_of, items = self._store.key_of, yielding(self._txn.items(self._store))
+            self._all_keys = {self._identifier(key_of(row) if key_of else key): key for key, row in items}
+        return self._all_keys.get(identifier)
 
 
 def row_version(*values: Any) -> int:

@@ -1,45 +1,47 @@
-"""Chooses a scan's access path: key lookup, index lookup, range, search, hash table or full scan.
+"""Chooses a scan's access path: key lookup, index lookup, range, search, union, hash table or full scan.
 
-The leading key parts of each candidate index are matched with equalities and value lists (IN, = ANY). The next part is
-matched with bounds and LIKE patterns. The cheapest path wins, and the conditions that it guarantees are removed from
-the filters. Hash tables serve correlated subqueries.
+This is the planner's one index matcher. To ask about a join or a correlated subquery, add its conditions to the scan's
+filters. Columns of other relations then count as values.
 
-A plan is reused for other values, so an index is preferred unless it is known to read much of the table.
+The cheapest path wins, and the conditions that it guarantees leave the filters. Counting index entries takes time in
+each execution, so it is done only if several paths compete, or before a full scan is preferred to an index.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import (
-    Access,
     HashAccess,
-    ListAccess,
     Plan,
     PointAccess,
     RangeAccess,
     Scan,
     SearchAccess,
-    SeekAccess,
+    TidAccess,
+    UnionAccess,
     used_rels,
+    walk,
 )
+from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.rules import join_costs
-from exdbsql.engine.query.rules.candidate_indexes import (
-    Candidate,
-    KeyPart,
-    candidate_indexes,
-    distinct_values,
-    share_held,
-)
+from exdbsql.engine.query.rules.candidate_indexes import Candidate, KeyPart, candidate_indexes
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.engine.query.rules.index_conditions import Bounds, Conditions, OneOf, is_null_value
-from exdbsql.engine.query.rules.index_searches import IndexSearch, searches
+from exdbsql.engine.query.rules.index_conditions import Conditions
+from exdbsql.engine.query.rules.index_paths import SOME_ROWS, IndexMatch, Path, list_length
+from exdbsql.engine.query.rules.index_searches import searches
+from exdbsql.schema.base.recursion import recursive
 
-SOME_ROWS: Final = 1000
-"""A table is taken to have so many rows at least: it may be filled after the statement was planned."""
+__all__ = ["SOME_ROWS", "OrderedPath", "Path", "apply", "best_path", "choose", "counted", "ordered_path", "paths"]
+
+_NO_INDEX: Final = Candidate(None, (), False)
+_FEW_ROWS: Final = 16
+_FEW_ARMS: Final = 8
+_MOST_ARMS: Final = 256
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
@@ -50,88 +52,129 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     return found
 
 
-@immutable
-class Path:
-    """A candidate access path.
-
-    Attributes:
-        access: the access method for the scan.
-        ensured: the conditions that it guarantees.
-        used: the conditions that it uses, including those that need a recheck.
-        rows: the estimated number of rows.
-        lookups: the estimated number of index lookups.
-        candidate: the index.
-    """
-
-    access: Access
-    ensured: frozenset[Expr]
-    used: frozenset[Expr]
-    rows: float
-    lookups: float
-    candidate: Candidate
-
-    @property
-    def has_lists(self) -> bool:
-        """Whether the path looks up a list of values."""
-        return isinstance(self.access, (ListAccess, RangeAccess)) and bool(self.access.lists)
-
-    @property
-    def is_whole_index(self) -> bool:
-        """Whether it reads all rows that a partial index has."""
-        access = self.access
-        return (
-            isinstance(access, RangeAccess)
-            and not access.prefix
-            and access.low is access.high is access.pattern is None
-        )
-
-    @property
-    def cost(self) -> float:
-        """In units of `join_costs`, for one use."""
-        if isinstance(self.access, PointAccess):
-            return join_costs.GET
-        if isinstance(self.access, RangeAccess):
-            return self.lookups * join_costs.RANGE + self.rows * join_costs.SEEK_ROW
-        if isinstance(self.access, SearchAccess):
-            return self.lookups * join_costs.SEARCH + self.rows * join_costs.SEEK_ROW
-        if self.candidate.name is None:
-            return self.lookups * join_costs.GET
-        return self.lookups * join_costs.SEEK + self.rows * join_costs.SEEK_ROW
-
-
 def choose(scan: Scan, statistics: Statistics) -> Scan:
-    """The scan with the best access path that its filters allow."""
-    conditions = Conditions.of(scan, statistics)
+    """The scan with its best access path. A hash table avoids reading the same many rows for each outer row."""
     path = best_path(scan, statistics)
-    outer = {i: pair for i, pair in conditions.by_column().items() if used_rels(pair[1])}
-    if path is not None and outer and not used_rels(path.access):
-        path = None  # the same rows again for each row outside: those of one hash table are fewer
-    if path is not None:
-        return scan.by(path.access, path.ensured)
-    if not outer:
-        return scan
-    access = HashAccess(tuple(outer), tuple(value for _, value in outer.values()))
-    return scan.by(access, {condition for condition, _ in outer.values()})
+    is_wide = path is None or (path.rows > _FEW_ROWS and not used_rels(path.access))
+    if is_wide and len(used_rels(scan.filters)) > 1 and (hashed := _hashed(scan)):
+        return hashed
+    return scan if path is None else scan.by(path.access, path.ensured)
+
+
+def _hashed(scan: Scan) -> Scan | None:
+    equal = {
+        one.side.index: one
+        for one in Conditions(scan.rel, scan.filters).restrictions
+        if isinstance(one.side, Column) and one.op == "==" and not (one.is_list or one.cast) and used_rels(one.value)
+    }
+    access = HashAccess(tuple(equal), tuple(one.value for one in equal.values()))
+    return scan.by(access, {one.condition for one in equal.values() if one.is_exact}) if equal else None
 
 
 def best_path(scan: Scan, statistics: Statistics) -> Path | None:
-    """The cheapest path by an index; None where there is none, or a scan of all rows is known to be cheaper."""
-    everything = max(SOME_ROWS, statistics.row_count(scan.table)) * (
-        join_costs.ROW + join_costs.FILTER * len(scan.filters)
-    )
-    found = [
-        path
-        for path in paths(scan, statistics)
-        if not (path.has_lists or path.is_whole_index) or used_rels(path.access) or path.cost < everything
-    ]
-    return min(found, key=lambda path: (path.cost, -len(path.used), -path.candidate.restrictions), default=None)
+    """The cheapest path. None if there is none, or if a full scan is known to be cheaper."""
+    found = paths(scan, statistics)
+    while found:
+        best = min(found, key=_rank)
+        if not best.may_be_wide or used_rels(best.access):
+            return best
+        size = max(SOME_ROWS, statistics.row_count(scan.table))
+        full_scan = size * (join_costs.ROW + join_costs.FILTER * len(scan.filters))
+        found.remove(best)
+        if best.cost < full_scan or (best := counted(best, scan, statistics)).cost < full_scan:
+            return best
+    return None
+
+
+def _rank(path: Path) -> tuple[float, int, int]:
+    return path.cost, -len(path.used), -path.candidate.restrictions
 
 
 def paths(scan: Scan, statistics: Statistics) -> list[Path]:
-    """A path for each index that the filters of a scan restrict."""
-    conditions = Conditions.of(scan, statistics)
-    found = [path_by(one, scan, conditions, statistics) for one in candidate_indexes(scan, statistics, scan.filters)]
-    return [*filter(None, found), *(search_path(search, scan, statistics) for search in searches(scan, statistics))]
+    """The paths that the filters of a scan allow. A lookup of one primary key makes the others needless."""
+    return _compared(_estimated_paths(scan, statistics), scan, statistics) if scan.filters else []
+
+
+def _compared(found: list[Path], scan: Scan, statistics: Statistics) -> list[Path]:
+    """Count the rows of paths that compete. A path does not compete with one that uses all its conditions and more."""
+    if len(found) < 2:
+        return found
+    direct = [one for one in found if not (isinstance(one.access, RangeAccess) and one.access.skips)]
+    found = [path for path in found if not any(_is_narrower(other, path) for other in direct)]
+    if any(path.is_unique and path.rows <= _FEW_ROWS for path in found):
+        return [path if path.is_unique else replace(path, rows=max(path.rows, 2.0 * _FEW_ROWS)) for path in found]
+    if len({(path.used, path.candidate.predicate) for path in found}) == 1:
+        if not any(path.may_be_wide for path in found):
+            return found
+    return [counted(path, scan, statistics) for path in found] if len(found) > 1 else found
+
+
+def _is_narrower(path: Path, other: Path) -> bool:
+    has_more = path.ensured > other.used and path.startup <= max(other.startup, join_costs.RANGE)
+    return has_more and not (other.candidate.is_partial or other.is_unique or isinstance(other.access, UnionAccess))
+
+
+def counted(path: Path, scan: Scan, statistics: Statistics) -> Path:
+    """The path with its rows counted for the statement's values, if that is possible."""
+    count = None if path.is_unique else statistics.count(scan.table, path.access)
+    return path if count is None else replace(path, rows=max(1.0, count))
+
+
+@recursive
+def _estimated_paths(scan: Scan, statistics: Statistics) -> list[Path]:
+    conditions, found = Conditions(scan.rel, scan.filters), []
+    for candidate in candidate_indexes(scan, statistics, scan.filters):
+        if path := IndexMatch(candidate, scan, conditions, statistics, is_ordered=False).path():
+            if isinstance(path.access, PointAccess):
+                return [path]
+            found.append(path)
+    found += [*_tid_paths(conditions, statistics), *_search_paths(scan, statistics)]
+    ors = [condition for condition, _ in conditions.disjunctions]
+    for condition, arms in conditions.disjunctions:
+        if len(arms) <= _MOST_ARMS and not any(_covers(path, condition, scan) for path in found):
+            rest = replace(scan, filters=tuple(one for one in scan.filters if one not in ors))
+            found += _union_paths(condition, arms, rest, statistics)
+    return found
+
+
+def _tid_paths(conditions: Conditions, statistics: Statistics) -> Iterator[Path]:
+    for one in conditions.restrictions:
+        is_tid = isinstance(one.side, Call) and one.side.template.startswith("row_identifier(")
+        if is_tid and one.op == "==" and one.field is None:
+            rows, used = list_length(one.value, statistics) if one.is_list else 1.0, frozenset((one.condition,))
+            yield Path(TidAccess(one.value, one.is_list), used, used, rows, rows * join_costs.GET, _NO_INDEX, True)
+
+
+def _search_paths(scan: Scan, statistics: Statistics) -> Iterator[Path]:
+    for search in searches(scan, statistics):
+        share = statistics.share(replace(scan, filters=(*search.used, *search.candidate.predicate)))
+        rows = max(SOME_ROWS, statistics.row_count(scan.table)) * share
+        startup = len(search.access.branches) * join_costs.SEARCH
+        yield Path(search.access, frozenset(), frozenset(search.used), rows, startup, search.candidate)
+
+
+def _covers(path: Path, condition: Expr, scan: Scan) -> bool:
+    """Whether a path makes full use of an OR, so that a union of its arms cannot be better."""
+    if condition not in path.used or isinstance(path.access, SearchAccess):
+        return condition in path.used
+    columns = {part.index for part in walk(condition) if isinstance(part, Column) and part.rel == scan.rel}
+    return columns.issubset(path.candidate.positions[: len(columns) + len(path.ensured)])
+
+
+def _union_paths(condition: Expr, arms: list[Conditions], scan: Scan, statistics: Statistics) -> Iterator[Path]:
+    """The union of a path for each arm of an OR, if each has one. Every arm may also use the filters of `scan`."""
+    branches = []
+    for arm in arms:
+        narrowed = replace(scan, filters=(*arm.filters, *(one for one in scan.filters if not has_effects(one))))
+        found = _estimated_paths(narrowed, statistics)
+        found = [path for path in found if path.candidate.is_partial or not path.used.isdisjoint(arm.filters)]
+        if not found:
+            return
+        branches.append(min(_compared(found, narrowed, statistics) if len(arms) <= _FEW_ARMS else found, key=_rank))
+    used = frozenset([condition, *(one for one in scan.filters if any(one in path.used for path in branches))])
+    rows, startup = sum(path.rows for path in branches), sum(path.startup + join_costs.SEEK for path in branches)
+    access = UnionAccess(tuple(dict.fromkeys(path.access for path in branches)))
+    yield Path(access, frozenset(), used, rows, startup, _NO_INDEX, may_be_wide=True)
 
 
 @immutable
@@ -139,9 +182,9 @@ class OrderedPath:
     """An index range that returns rows in key order. `RangeAccess.reverse` gives the opposite order.
 
     Attributes:
-        fixed: the leading key parts, which have one value in all rows.
+        fixed: the leading key parts, which have one value in all rows. It may be NULL.
         order: the other key parts. There is at least one.
-        not_null: whether the first part of `order` is not NULL in any row.
+        not_null: whether the first part of `order` is not NULL in any row that passes the filters.
     """
 
     path: Path
@@ -153,91 +196,9 @@ class OrderedPath:
 
 def ordered_path(candidate: Candidate, scan: Scan, statistics: Statistics) -> OrderedPath | None:
     """The narrowest range of an index, which may be all of it. None if the filters fix the whole key."""
-    conditions = Conditions.of(scan, statistics)
-    prefix = []
-    for part in candidate.keys:
-        found = conditions.equality(part)
-        if found is None or found[2] or is_null_value(found[1]):
-            break
-        prefix.append(found)
-    if not (order := candidate.keys[len(prefix) :]):
+    match = IndexMatch(candidate, scan, Conditions(scan.rel, scan.filters), statistics, is_ordered=True)
+    path, width = match.path(), len(match.prefix)
+    if path is None or not isinstance(path.access, RangeAccess):
         return None
-    if (bounds := conditions.bounds(order[0])).pattern is not None:
-        bounds = Bounds()
-    demanded = conditions.not_null(order[0])
-    used = [condition for condition, _, _ in prefix] + bounds.used
-    access = replace(bounds.access(candidate.name, [value for _, value, _ in prefix]), nulls=not demanded)
-    path = _estimated(access, candidate, scan, prefix, used, [*used, *demanded, *candidate.predicate], statistics)
-    return OrderedPath(path, access, candidate.keys[: len(prefix)], order, bool(bounds.used or demanded))
-
-
-def search_path(search: IndexSearch, scan: Scan, statistics: Statistics) -> Path:
-    """The estimates for a search in inverted indexes."""
-    share = statistics.share(replace(scan, filters=(*search.used, *search.candidate.predicate)))
-    rows = max(SOME_ROWS, statistics.row_count(scan.table)) * share
-    return Path(search.access, frozenset(), frozenset(search.used), rows, len(search.access.branches), search.candidate)
-
-
-def path_by(candidate: Candidate, scan: Scan, conditions: Conditions, statistics: Statistics) -> Path | None:
-    """The rows that an index finds for some conditions; None where it is of no use for them."""
-    prefix: list[tuple[Expr, Expr, bool]] = []  # (condition, value, whether it is a list)
-    for part in candidate.keys:
-        found = conditions.equality(part)
-        if found is None:
-            break
-        prefix.append(found)
-    whole = len(prefix) == len(candidate.keys)
-    while prefix and not whole and is_null_value(prefix[-1][1]):
-        prefix.pop()  # a range has no rows with NULL
-    if not whole and any(is_null_value(value) for _, value, _ in prefix):
-        return None
-    used = [condition for condition, _, _ in prefix]
-    access: Access
-    if whole:
-        access = _whole_key(candidate, prefix)
-        return _estimated(access, candidate, scan, prefix, used, [*used, *candidate.predicate], statistics)
-    bounds = conditions.bounds(candidate.keys[len(prefix)])
-    if not prefix and not bounds.used and not candidate.is_partial:
-        return None
-    access = replace(bounds.access(candidate.name, [value for _, value, _ in prefix]), lists=_flags(prefix))
-    used += bounds.used
-    ensured = [*(condition for condition, _, _ in prefix), *bounds.ensured, *candidate.predicate]
-    return _estimated(access, candidate, scan, prefix, used, ensured, statistics)
-
-
-def _whole_key(candidate: Candidate, prefix: list[tuple[Expr, Expr, bool]]) -> Access:
-    values = tuple(value for _, value, _ in prefix)
-    if any(is_list for _, _, is_list in prefix):
-        return ListAccess(candidate.name, values, tuple(is_list for _, _, is_list in prefix))
-    return PointAccess(values) if candidate.name is None else SeekAccess(candidate.name, values)
-
-
-def _flags(prefix: list[tuple[Expr, Expr, bool]]) -> tuple[bool, ...]:
-    flags = tuple(is_list for _, _, is_list in prefix)
-    return flags if any(flags) else ()
-
-
-def _estimated(
-    access: Access,
-    candidate: Candidate,
-    scan: Scan,
-    prefix: list[tuple[Expr, Expr, bool]],
-    used: list[Expr],
-    ensured: list[Expr],
-    statistics: Statistics,
-) -> Path:
-    lookups = 1.0
-    for _, value, is_list in prefix:
-        if is_list:
-            lookups *= OneOf(value).number(statistics)
-    if candidate.unique and isinstance(access, (PointAccess, SeekAccess, ListAccess)):
-        rows = lookups
-    else:
-        everything = float(max(SOME_ROWS, statistics.row_count(scan.table))) * share_held(candidate, scan, statistics)
-        rows = everything
-        if prefix:
-            rows = lookups * everything / distinct_values(candidate, len(prefix), scan, statistics)
-        others = used[len(prefix) :]
-        if others:
-            rows *= statistics.share_of_range(scan, tuple(others))
-    return Path(access, frozenset(ensured), frozenset(used), min(rows, 1e15), lookups, candidate)
+    not_null = any(one.rejects_null for one in match.following)
+    return OrderedPath(path, path.access, candidate.keys[:width], candidate.keys[width:], not_null)

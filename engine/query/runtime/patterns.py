@@ -1,15 +1,21 @@
-"""Converts the prefix of a LIKE pattern to an index range. Indexes order text by code point."""
+"""Finds the text with which all matches of a pattern begin. Indexes order text by code point."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import Any, Final
+import re
+from collections.abc import Callable
+from itertools import accumulate
+from typing import Final
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.reads import Reads, primary_of
+from exdbsql.engine.query.runtime.regular_expressions import regexp_like
 
 _LAST: Final = 0x10FFFF
+_SURROGATES: Final = range(0xD800, 0xE000)
+_LONGEST_EXPRESSION: Final = 1000
+_WHOLE_GROUP: Final = re.compile(r"\((?:\?:)?(.*)\)\$?", re.DOTALL)
+_SIMPLE_ATOM: Final = re.compile(r"\\[^c]|\[\^?[^][\\^]+\]")
+_LITERALS: Final = re.compile(r"(?:(?:[^][\\.^$|?*+(){}]|\\[ -/:-@\[-`{-~])(?![?*{]))*")
+_ESCAPED: Final = re.compile(r"\\(.)")
 
 
 def literal_start(pattern: str) -> str:
@@ -33,25 +39,32 @@ def literal_start(pattern: str) -> str:
 def next_start(start: str) -> str | None:
     """The least text that is above all texts with a beginning; None where there is none."""
     cut = start.rstrip(chr(_LAST))
-    return cut[:-1] + chr(ord(cut[-1]) + 1) if cut else None
+    if not cut:
+        return None
+    code = ord(cut[-1]) + 1
+    return cut[:-1] + chr(_SURROGATES.stop if code in _SURROGATES else code)
 
 
-def rows_like(
-    txn: Reads, index: Index | TableStore, prefix: tuple[Any, ...], pattern: str, items: bool = False
-) -> Iterable[Any]:
-    """Rows (or their items) that may match a pattern by an index; all of the table where the pattern begins with a wildcard."""
-    if not isinstance(index, Index):
-        index = primary_of(index)
-    start, store = literal_start(pattern), index.store
-    if not start and not prefix:
-        return txn.items(store) if items else txn.scan(store)
-    read = txn.range_items if items else txn.range
-    stop = next_start(start)
-    if index.width == 1:
-        return read(index, start, stop, True, False)
-    low: tuple[Any, ...] = (*prefix, start) if start else prefix
-    high: tuple[Any, ...] | None = (*prefix, stop) if start and stop is not None else prefix or None
-    return read(index, low, high, True, not start or stop is None)
+def regex_start(pattern: str) -> str:
+    """Like `literal_start`, for a regular expression. It is empty in any case of doubt."""
+    regexp_like("", pattern)  # An invalid pattern is an error even if its range is empty.
+    body = pattern[1:]
+    if not pattern.startswith("^") or len(body) > _LONGEST_EXPRESSION or not _is_one_branch(body):
+        return ""
+    if (group := _WHOLE_GROUP.fullmatch(body)) and _is_one_branch(group[1]):
+        body = group[1]
+    literals = _LITERALS.match(body)
+    return _ESCAPED.sub(r"\1", literals[0]) if literals else ""
 
 
-NAMES: Final[dict[str, object]] = {"rows_like": rows_like}
+def _is_one_branch(pattern: str) -> bool:
+    """Whether a pattern certainly has no ``|`` and no ``)`` outside its groups, and no comments or options."""
+    rest = _SIMPLE_ATOM.sub(".", pattern).replace("(?:", "(")
+    if "[" in rest or "\\" in rest or "(?" in rest:
+        return not set(pattern) & set("|()")
+    depths = accumulate((char == "(") - (char == ")") for char in rest)
+    return all(depth >= (char == "|") for char, depth in zip(rest, depths, strict=True))
+
+
+PREFIX_FUNCTIONS: Final[dict[str, Callable[[str], str]]] = {"LIKE": literal_start, "~": regex_start, "^@": str}
+"""By pattern operator."""
