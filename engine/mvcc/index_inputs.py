@@ -46,5 +46,16 @@ def is_functional(table: Table, definition: IndexDef) -> bool:
     )
 
 
+def excludes_only_nulls(predicate: str, columns: Sequence[str]) -> bool:
+    """Whether the predicate of a partial index holds for each row that has no NULL in some columns."""
+    root = bind_stored(parse_expression, predicate)
+    for test in root.args if isinstance(root, nodes.Logical) else [root]:
+        match test:
+            case nodes.IsNull(operand=nodes.ColumnRef(parts=(*_, name)), negated=True) if name in columns:
+                continue
+        return False
+    return True
+
+
 def _nodes(definition: IndexDef) -> list[nodes.Node]:
     return [node for text, _ in index_expressions(definition) for node in walk(bind_stored(parse_expression, text))]

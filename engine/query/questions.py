@@ -26,7 +26,7 @@ from exdbsql.engine.query.codegen.operands import (
 )
 from exdbsql.engine.query.ir.expressions import Expr, InArray, InList, ParamList
 from exdbsql.engine.query.ir.plan import Access, ListAccess, RangeAccess, Scan, SeekAccess
-from exdbsql.engine.query.runtime.patterns import literal_start, next_start
+from exdbsql.engine.query.runtime.ranges import KeyRanges
 from exdbsql.schema.errors import IntegrityError, NotSupportedError
 
 Buffers = Mapping[TableStore, Overlay]
@@ -105,13 +105,14 @@ def as_range(access: Access) -> RangeAccess | None:
     if isinstance(access, (SeekAccess, ListAccess)):
         lists = access.lists if isinstance(access, ListAccess) else ()
         return RangeAccess(access.index, None, None, True, True, prefix=access.key, lists=lists)
-    return access if isinstance(access, RangeAccess) else None
+    return access if isinstance(access, RangeAccess) and not access.skips else None
 
 
 def operands(access: RangeAccess) -> tuple[Any, ...]:
     """The expressions that a count evaluates."""
     prefix = [listed_values(one) if is_list else one for one, is_list in zip(access.prefix, access.lists, strict=False)]
-    return *(prefix or access.prefix), access.low, access.high, access.pattern
+    tested = [listed_values(one.value) if one.is_list else one.value for tests in access.alternatives for one in tests]
+    return *(prefix or access.prefix), access.low, access.high, *tested
 
 
 def entry_count(index: Index, access: RangeAccess, catalog: Catalog) -> Ask:
@@ -154,17 +155,16 @@ def _counter(index: Index, access: RangeAccess, catalog: Catalog) -> _Counter:
     store, order, is_bare = index.store, index.order, index.width == 1
     if len(access.prefix) == index.width:
         return lambda txn, p, key, overlay: store.estimate_value(index, key[0] if is_bare else key, overlay)
-    low_of, high_of, pattern_of = (e and compile_value(e, catalog) for e in (access.low, access.high, access.pattern))
-    has_nulls = access.nulls and not (low_of or high_of or pattern_of)
+    if access.alternatives:
+        return _ranges_counter(KeyRanges(index, access), catalog)
+    low_of, high_of = (e and compile_value(e, catalog) for e in (access.low, access.high))
+    has_nulls = access.nulls and not (low_of or high_of)
     skips_nulls = not has_nulls and order.may_be_null[len(access.prefix)]
-    low_inclusive, high_inclusive = access.low_inclusive or not low_of, access.high_inclusive and not pattern_of
+    low_inclusive, high_inclusive = access.low_inclusive or not low_of, access.high_inclusive
 
     def count(txn: Any, p: Sequence[Any], prefix: tuple[Any, ...], overlay: Overlay | None) -> int:
         low = high = None
-        if pattern_of:
-            low = literal_start(pattern_of(txn, p))
-            high = next_start(low)
-        elif (low_of and (low := low_of(txn, p)) is None) or (high_of and (high := high_of(txn, p)) is None):
+        if (low_of and (low := low_of(txn, p)) is None) or (high_of and (high := high_of(txn, p)) is None):
             return 0
         if is_bare:
             start, stop = order.bounds(low, high, low_inclusive, high_inclusive)
@@ -177,3 +177,8 @@ def _counter(index: Index, access: RangeAccess, catalog: Catalog) -> _Counter:
         return store.estimate_range(index, start, stop, overlay)
 
     return count
+
+
+def _ranges_counter(ranges: KeyRanges, catalog: Catalog) -> _Counter:
+    parts = [(compile_list if test.is_list else compile_value)(test.value, catalog) for test in ranges.tests]
+    return lambda txn, p, prefix, overlay: ranges.estimate(prefix, [part(txn, p) for part in parts], overlay)

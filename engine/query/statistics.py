@@ -239,7 +239,7 @@ class DatabaseStatistics:
 
     def matcher(self, rel: int) -> Matcher:
         """A matcher between the statement's expressions over a relation and index expressions."""
-        return Matcher(self.context, rel)
+        return Matcher(self.context, rel, self.truth)
 
     def distinct(self, name: str, position: int) -> float:
         """Estimate the distinct values of a column."""
@@ -438,7 +438,7 @@ def _typical_count(index: Index, access: RangeAccess) -> int:
     if access.prefix:
         rows /= store.distinct(index, len(access.prefix)) or 1
         rows *= prod(map(_typical_length, compress(access.prefix, access.lists)))
-    if access.pattern or (access.low and access.high):
+    if (access.low and access.high) or (access.alternatives and not (access.low or access.high)):
         rows *= _SHARE_OF_NARROW_RANGE
     elif access.low or access.high:
         rows *= _SHARE_OF_WIDE_RANGE

@@ -13,7 +13,9 @@ from dataclasses import dataclass, field
 from operator import attrgetter, itemgetter
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.index_inputs import excludes_only_nulls
 from exdbsql.engine.mvcc.keys import value_reader
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -62,7 +64,8 @@ class Reference:
         child_value, parent_value: read the value from a row of the one and of the other.
         parents: the unique index that finds the referenced row.
         children: an index that finds the referencing rows, or None.
-        by_prefix: an index that begins with the referencing columns, or None. Without either, the table is scanned.
+        by_prefix: an index that begins with the referencing columns, or None.
+        by_part: the indexes that begin with only one of several referencing columns, each with its place in the key.
     """
 
     key: ForeignKey
@@ -76,6 +79,7 @@ class Reference:
     parents: Lookup
     children: Lookup | None
     by_prefix: Lookup | None
+    by_part: tuple[tuple[Index, int], ...]
 
     @property
     def name(self) -> tuple[str, str]:
@@ -139,12 +143,20 @@ class Reference:
         lookup = self.by_prefix
         if lookup is None or (len(values) - 1) * _ROWS_PER_RANGE > self.child.count():
             read = self.child_value
-            return [(v, key, row) for key, row in reads.items(self.child) if (v := read(row)) in values]
+            return [(v, key, row) for key, row in self._candidates(reads, values) if (v := read(row)) in values]
         found: list[tuple[Value, Key, Row]] = []
         for value in values:
             prefix = (value,) if self.width == 1 else lookup.value(value)
             found += [(value, key, row) for key, row in reads.range_items(lookup.index, prefix, prefix)]
         return found
+
+    def _candidates(self, reads: Reads, values: Collection[Value]) -> Iterable[tuple[Key, Row]]:
+        """Items that include the referencing rows: those that match in the most selective column, or else all."""
+        if not self.by_part or len(values) * _ROWS_PER_RANGE > self.child.count():
+            return reads.items(self.child)
+        index, at = max(self.by_part, key=lambda one: self.child.distinct(one[0], 1) or 0)
+        bounds = dict.fromkeys(value[at] if index.width == 1 else (value[at],) for value in values if None not in value)
+        return [item for bound in bounds for item in reads.range_items(index, bound, bound)]
 
     # The newest rows
 
@@ -318,7 +330,12 @@ def _reference(
         )
     child_positions = child_table.column_positions(key.columns)
     parent_positions = parent_table.column_positions(key.parent_columns)
-    parents = _lookup(parent, parent_positions, indexes.get(parent, parent.indexes), unique=True)
+    keys = filter(None, (parent.primary, *indexes.get(parent, parent.indexes).values()))
+    parents = _lookup([(one, one.positions) for one in keys if one.finds_all and one.unique], parent_positions)
+    usable = _indexed_columns(
+        child_table, key, filter(None, (child.primary, *indexes.get(child, child.indexes).values()))
+    )
+    leading = [(one, child_positions.index(columns[0])) for one, columns in usable if columns[0] in child_positions]
     if parents is None:
         raise InternalError(f"no unique index of table {parent.name} serves foreign key {key.name}")
     return Reference(
@@ -331,8 +348,12 @@ def _reference(
         value_reader(child_positions, _may_be_nan(child_table, child_positions)),
         value_reader(parent_positions, _may_be_nan(parent_table, parent_positions)),
         parents,
-        _lookup(child, child_positions, indexes.get(child, child.indexes), unique=False),
-        _prefix_lookup(child, child_positions, indexes.get(child, child.indexes)),
+        _lookup(usable, child_positions),
+        _lookup(
+            [(one, columns[: len(key.columns)]) for one, columns in usable if one.width > len(key.columns)],
+            child_positions,
+        ),
+        tuple(leading) if len(key.columns) > 1 else (),
     )
 
 
@@ -341,25 +362,26 @@ def _may_be_nan(table: Table, positions: Iterable[int]) -> bool:
     return any(t.is_float or t.name == "numeric" for t in types)
 
 
-def _prefix_lookup(store: TableStore, positions: tuple[int, ...], indexes: Mapping[str, Index]) -> Lookup | None:
-    """A wider index that begins with these columns, in any order."""
-    for index in filter(None, (store.primary, *indexes.values())):
-        first = index.positions[: len(positions)]
-        if index.finds_all and index.width > len(positions) and sorted(first) == sorted(positions):
-            return Lookup(index, None if first == positions else itemgetter(*map(positions.index, first)))
-    return None
+def _indexed_columns(table: Table, key: ForeignKey, indexes: Iterable[Index]) -> list[tuple[Index, tuple[int, ...]]]:
+    """The indexes on plain columns that have all referencing rows. A row with NULL in the key references nothing."""
+    found = []
+    for index in indexes:
+        if index.finds_all:
+            found.append((index, index.positions))
+        elif (
+            type(index) is ComputedIndex
+            and not index.is_functional
+            and all(one.expression is None for one in index.definition)
+        ):
+            has_scalars = not any(table.column(name).type.is_record for name in key.columns)  # IS NULL tests fields.
+            if has_scalars and index.where is not None and excludes_only_nulls(index.where, key.columns):
+                found.append((index, table.column_positions(index.columns)))
+    return found
 
 
-def _lookup(
-    store: TableStore, positions: tuple[int, ...], indexes: Mapping[str, Index], *, unique: bool
-) -> Lookup | None:
-    """An index over exactly these columns, in whatever order."""
-    candidates = [index for index in indexes.values() if index.finds_all]
-    if store.primary is not None:
-        candidates.insert(0, store.primary)
-    for index in candidates:
-        if (index.unique or not unique) and sorted(index.positions) == sorted(positions):
-            if index.positions == positions:
-                return Lookup(index, None)
-            return Lookup(index, itemgetter(*(positions.index(at) for at in index.positions)))
+def _lookup(indexes: Iterable[tuple[Index, tuple[int, ...]]], positions: tuple[int, ...]) -> Lookup | None:
+    """The first index that is listed with exactly these columns, in any order."""
+    for index, columns in indexes:
+        if sorted(columns) == sorted(positions):
+            return Lookup(index, None if columns == positions else itemgetter(*map(positions.index, columns)))
     return None

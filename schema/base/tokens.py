@@ -61,6 +61,8 @@ STRING_CONTINUATION = r"[ \t\f]*+(?:--[^\n\r]*+)?[\n\r](?>\s|--[^\n\r]*+)*+"
 """The pattern of what joins two quoted strings into one constant: white space with a line break."""
 
 OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`")
+CODE_POINT_COMPARISONS: Final = ("~<~", "~<=~", "~>~", "~>=~")
+"""The operators of text_pattern_ops, which ignore collations."""
 
 _LETTER = r"(?:[A-Za-z_]|[^\x00-\x7f\s])"
 _NAME_TAIL = r"(?>[A-Za-z0-9_$]++|[^\x00-\x7f\s])*+"
@@ -182,7 +184,7 @@ def _comment_end(text: str, start: int) -> int | None:
 def _token(text: str, kind: str, raw: str, start: int) -> Token:
     end = start + len(raw)
     if kind == "operator":
-        symbol = raw if raw in ("#-", "-|-") else _SIGNS.sub("", raw)
+        symbol = raw if raw in ("#-", "-|-", *CODE_POINT_COMPARISONS) else _SIGNS.sub("", raw)
         return Token(TokenKind.SYMBOL, symbol, start, start + len(symbol))
     if kind == "open":
         return Token(TokenKind.UNFINISHED, "quoted string" if raw[-1] == "'" else "quoted identifier", start, len(text))

@@ -5,6 +5,7 @@ from typing import Final
 
 from exdbsql.engine.compat import allow_list
 from exdbsql.engine.query.binder.queries.with_clause import free_names
+from exdbsql.schema.base.tokens import CODE_POINT_COMPARISONS
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.reader import Reader
 from exdbsql.schema.syntax.tree import walk
@@ -40,6 +41,8 @@ def unknown_syntax(tree: nodes.Node, reader: Reader) -> Iterator[str]:
 
 def _unknown_form(node: nodes.Node) -> str | None:
     match node:
+        case nodes.Operator(op=op) | nodes.Quantified(op=op) if op in CODE_POINT_COMPARISONS:
+            return f"the operator {op}"
         case nodes.Join(alias=nodes.Alias()):
             return "an alias for a join"
         case nodes.InQuery(query=nodes.Values()) if not isinstance(node.operand, nodes.Row):

@@ -2,16 +2,15 @@
 
 An index definition is bound with lifted literals, so that it has the same form as in a statement. The expressions are
 then compared node by node, and literals by value. A literal that decides the result is *pinned*: the plan is valid only
-for that value. A parameter has no value yet and matches no literal.
+for that value. A parameter matches no literal.
 
 Implication follows a subset of PostgreSQL's `predtest.c`. A condition implies itself. An AND implies its operands, and
 an operand implies its OR. A true condition on a value implies IS NOT NULL. A comparison with a constant implies a
-weaker comparison.
+weaker comparison. For parameters, computed values and bounds, the planner's `truth` decides this in each execution.
 """
 
 from __future__ import annotations
 
-import operator
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
@@ -21,6 +20,7 @@ from exdbsql.engine.mvcc.index_inputs import is_functional
 from exdbsql.engine.query.binder.definitions import is_corrected, selected
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.value_tests import ValueTest, implication, is_implied, value_test
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.ir.expressions import (
     Call,
@@ -28,7 +28,9 @@ from exdbsql.engine.query.ir.expressions import (
     Compare,
     Const,
     Expr,
+    InArray,
     InList,
+    InSubquery,
     IsNull,
     IsTruth,
     Logical,
@@ -37,7 +39,7 @@ from exdbsql.engine.query.ir.expressions import (
     ParamList,
     conjuncts,
 )
-from exdbsql.engine.query.ir.plan import CHILD_FIELDS, rewrite
+from exdbsql.engine.query.ir.plan import CHILD_FIELDS, rewrite, walk
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.parser.lexical import find_literals
 from exdbsql.engine.query.semantics import operators
@@ -57,16 +59,9 @@ from exdbsql.schema.values.session_zone import in_utc
 REL: Final = 1
 """The relation number of the row in the expressions of an index."""
 
+Truth = Callable[[Expr], bool | None]
+
 _UNKNOWN: Final = object()
-_FLIPPED: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "==", "!=": "!="}
-_HOLDS: Final[dict[str, Callable[[Any, Any], bool]]] = {
-    "==": operator.eq,
-    "!=": operator.ne,
-    "<": operator.lt,
-    "<=": operator.le,
-    ">": operator.gt,
-    ">=": operator.ge,
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,8 +137,9 @@ class Matcher:
         decisive: the subset that was compared for equality.
     """
 
-    def __init__(self, context: StatementContext | None, rel: int) -> None:
+    def __init__(self, context: StatementContext | None, rel: int, truth: Truth | None = None) -> None:
         self.context = context
+        self.truth = truth
         self.rel = rel
         self.pinned: set[int] = set()
         self.decisive: set[int] = set()
@@ -156,8 +152,9 @@ class Matcher:
 
     def same(self, mine: Any, other: Any, context: StatementContext | None) -> bool:
         """Whether `mine` equals `other`, which was bound in `context`."""
+        mine, other = _unlabelled(mine), _unlabelled(other)
         if isinstance(mine, (Param, Const)):
-            if not isinstance(other, (Param, Const)) or mine.type != other.type:
+            if not isinstance(other, (Param, Const)) or not _are_alike(mine, other):
                 return False
             value = self._value(mine, decisive=True)
             return value is not _UNKNOWN and identical(value, _value(other, context))
@@ -188,57 +185,48 @@ class Matcher:
             combine = any if condition.op == "and" else all
             if combine(self.implies((part,), wanted, context) for part in condition.args):
                 return True
+        if tests := self._value_tests(condition, wanted, context):
+            return self._follows(*tests, is_reversed=False)
         if self.same(condition, wanted, context):
             return True
         if isinstance(wanted, IsNull) and wanted.negated:
             return any(self.same(part, wanted.arg, context) for part in never_null(condition))
-        if isinstance(wanted, Compare):
-            return self._narrower(condition, wanted, context)
-        if isinstance(wanted, InList):
-            values = [_value(item, context) for item in wanted.items]
-            found = self._values_of(condition, wanted.arg, context)
-            return (
-                found is not None and _UNKNOWN not in values and all(any(_equal(v, w) for w in values) for v in found)
-            )
         if isinstance(condition, IsTruth) and condition.value and not condition.negated:
             return self._one_implies(condition.arg, wanted, context)
         return False
 
-    def _narrower(self, condition: Expr, wanted: Compare, context: StatementContext | None) -> bool:
-        """Whether a comparison with a constant holds wherever `wanted`, one of the same thing, holds."""
-        op, thing, limit = _sided(wanted)
-        bound = _value(limit, context)
-        if bound is _UNKNOWN or bound is None:
-            return False
-        found = self._values_of(condition, thing, context)
-        if found is not None:
-            return all(_compares(op, value, bound) for value in found)
-        if not isinstance(condition, Compare):
-            return False
-        mine, mine_thing, mine_limit = _sided(condition)
-        if not self.same(mine_thing, thing, context):
-            return False
-        value = self._value(mine_limit)
-        if value is _UNKNOWN or value is None or mine[0] not in "<>":
-            return False
-        if op == "!=":  # outside of the range
-            return _compares({"<": ">=", "<=": ">", ">": "<=", ">=": "<"}[mine], bound, value)
-        if op[0] != mine[0]:
-            return False
-        return _compares(op[0], value, bound) or (_equal(value, bound) and (op == mine or len(op) == 2))
+    def is_ensured(self, condition: Expr, known: Expr, context: StatementContext | None) -> bool:
+        """The converse of `implies`: whether `known`, which was bound in `context`, implies a condition."""
+        if tests := self._value_tests(condition, known, context):
+            return self._follows(*tests, is_reversed=True)
+        return self.same(condition, known, context)
 
-    def _values_of(self, condition: Expr, thing: Expr, context: StatementContext | None) -> list[Any] | None:
-        """The values that a condition leaves `thing`, where it says so."""
-        if isinstance(condition, Compare) and condition.op == "==":
-            for side, other in ((condition.left, condition.right), (condition.right, condition.left)):
-                if self.same(side, thing, context):
-                    value = self._value(other, decisive=True)
-                    return None if value is _UNKNOWN else [value]
-        if isinstance(condition, InList) and self.same(condition.arg, thing, context):
-            self._need_items(condition)
-            values = [self._value(item, decisive=True) for item in condition.items]
-            return None if _UNKNOWN in values else values
-        return None
+    def _value_tests(
+        self, mine: Expr, other: Expr, context: StatementContext | None
+    ) -> tuple[ValueTest, ValueTest] | None:
+        """Two conditions as tests of the same side, if their values can be compared. Those of `other` become constants."""
+        if not (second := value_test(other)) or not (first := value_test(mine)):
+            return None
+        if not self.same(first.side, second.side, context):
+            return None
+        second = second._replace(values=rewrite(second.values, partial(_constant, context, REL)))
+        if self.truth is not None:
+            return (first, second) if all(map(_is_fixed, walk(second.values))) else None
+        if isinstance(mine, InList):
+            self._need_items(mine)
+        return (first, second) if self._are_literals(first, second) else None
+
+    def _are_literals(self, *tests: ValueTest) -> bool:
+        return not any(test.is_array or _value(one, self.context) is _UNKNOWN for test in tests for one in test.values)
+
+    def _follows(self, mine: ValueTest, other: ValueTest, *, is_reversed: bool) -> bool:
+        """A literal that is compared with a label, such as a status, has few values, so it is pinned."""
+        given, wanted = (other, mine) if is_reversed else (mine, other)
+        has_few_values = mine.op == other.op == "==" or all(isinstance(one, Const) for one in mine.values)
+        if self.truth is not None and not (has_few_values and self._are_literals(mine, other)):
+            return bool(self.truth(implication(given, wanted)))
+        left, right = ([self._value(one, decisive=True) for one in test.values] for test in (given, wanted))
+        return is_implied(given.op, left, wanted.op, right)
 
     def _need_items(self, condition: InList) -> None:
         """An index may depend on the values of a list, so the statement must be planned with them."""
@@ -270,22 +258,27 @@ def _value(expr: Expr, context: StatementContext | None) -> Any:
     return literal.value
 
 
-def _equal(left: Any, right: Any) -> bool:
-    return type(left) is type(right) and bool(left == right)
+def _is_fixed(part: Any) -> bool:
+    """Whether a part of a predicate's value is the same in every session. A conversion of a time need not be."""
+    if not isinstance(part, Call) or part.routine is not None or part.name not in ("cast", "array", "rtrim", "-"):
+        return isinstance(part, Const)
+    kinds = [kind.element or kind for kind in (one.known_type for one in (part, *part.args))]
+    return all(kind.is_text or kind.is_enum for kind in kinds) or all(kind.is_numeric for kind in kinds)
 
 
-def _compares(op: str, left: Any, right: Any) -> bool:
-    try:
-        return type(left) is type(right) and bool(_HOLDS[op](left, right))
-    except (TypeError, ArithmeticError):
-        return False
+def _unlabelled(node: Any) -> Any:
+    """An expression without the casts between text and varchar around it."""
+    while type(node) is Call and node.template == "{0}" and _is_plain_text(node) and _is_plain_text(node.args[0]):
+        node = node.args[0]
+    return node
 
 
-def _sided(condition: Compare) -> tuple[str, Expr, Expr]:
-    """A comparison with what may be a constant on its right."""
-    if isinstance(condition.left, (Const, Param)):
-        return _FLIPPED[condition.op], condition.right, condition.left
-    return condition.op, condition.left, condition.right
+def _is_plain_text(expr: Expr) -> bool:
+    return expr.type is not None and expr.type.name in ("text", "character varying")
+
+
+def _are_alike(left: Expr, right: Expr) -> bool:
+    return left.type == right.type or (_is_plain_text(left) and _is_plain_text(right))
 
 
 def never_null(condition: Expr) -> Iterator[Expr]:
@@ -294,7 +287,12 @@ def never_null(condition: Expr) -> Iterator[Expr]:
         case Compare(left=left, right=right):
             yield from _operands(left)
             yield from _operands(right)
-        case InList(arg=arg):
+        case InList(arg=arg) | InArray(arg=arg) | Call(name="== ANY", args=(arg, _)) | Not(arg=InList(arg=arg)):
+            yield from _operands(arg)
+        case InSubquery(args=args):
+            for arg in args:
+                yield from _operands(arg)
+        case Not(arg=IsNull(arg=arg, negated=False)):
             yield from _operands(arg)
         case IsNull(arg=arg, negated=True) | IsTruth(arg=arg, negated=False):
             yield from _operands(arg)

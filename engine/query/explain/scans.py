@@ -8,16 +8,19 @@ from dataclasses import replace
 from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.query.explain.expressions import show, show_all
 from exdbsql.engine.query.explain.nodes import Estimates, PlanNode
-from exdbsql.engine.query.ir.expressions import Const, Expr
+from exdbsql.engine.query.ir.expressions import Const, Expr, InArray
 from exdbsql.engine.query.ir.plan import (
     Access,
     HashAccess,
+    KeyTest,
     ListAccess,
     PointAccess,
     RangeAccess,
     Scan,
     SearchAccess,
     SeekAccess,
+    TidAccess,
+    UnionAccess,
 )
 from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
@@ -40,7 +43,9 @@ def _access_node(scan: Scan, dictionary: Dictionary, bitmap: Estimates) -> PlanN
         case HashAccess():
             names = [dictionary.tables[scan.table].columns[at].name for at in access.columns]
             return PlanNode("Hash Scan", {"Hash Cond": _conditions(names, access.key, ())})
-        case SearchAccess():
+        case TidAccess():
+            return PlanNode("Tid Scan", {"TID Cond": _conditions(["ctid"], [access.value], [access.is_list])})
+        case SearchAccess() | UnionAccess():
             return PlanNode(
                 "Bitmap Heap Scan", children=[_bitmap(_index_reads(scan.table, access, dictionary), bitmap)]
             )
@@ -80,6 +85,10 @@ def _index_reads(table: str, access: Access, dictionary: Dictionary) -> list[tup
                 index, parts = _index(table, name.removesuffix(COMPANION), dictionary)
                 reads.append((index, " AND ".join(f"({parts[at]} {op} {show(next(operands))})" for at, op in probes)))
             return reads
+        case TidAccess():
+            return [("ctid", _conditions(["ctid"], [access.value], [access.is_list]))]
+        case UnionAccess():
+            return [read for branch in access.branches for read in _index_reads(table, branch, dictionary)]
     raise AssertionError(access)
 
 
@@ -105,19 +114,27 @@ def _conditions(columns: Sequence[str], key: Sequence[Expr], lists: Sequence[boo
             parts.append(f"{column} IS NULL")
         else:
             parts.append(f"{column} = {show(value)}")
-    return " AND ".join(parts)
+    return " AND ".join(dict.fromkeys(parts))
 
 
 def _range(columns: Sequence[str], access: RangeAccess) -> str:
     parts = [_conditions(columns, access.prefix, access.lists)] if access.prefix else []
-    if len(access.prefix) < len(columns):
+    if access.alternatives:
+        arms = [" AND ".join(_test(columns[test.part], test) for test in tests) for tests in access.alternatives]
+        parts.append(arms[0] if len(arms) == 1 else f"({' OR '.join(f'({arm})' for arm in arms)})")
+    elif len(access.prefix) < len(columns):
         column = columns[len(access.prefix)]
         if access.low is not None:
             parts.append(f"{column} {'>=' if access.low_inclusive else '>'} {show(access.low)}")
         if access.high is not None:
             parts.append(f"{column} {'<=' if access.high_inclusive else '<'} {show(access.high)}")
-        if access.pattern is not None:
-            parts.append(f"{column} LIKE {show(access.pattern)}")
         if not access.nulls:
             parts.append(f"{column} IS NOT NULL")
     return " AND ".join(parts)
+
+
+def _test(column: str, test: KeyTest) -> str:
+    if isinstance(test.value, InArray) and test.op == "LIKE":
+        return f"{column} LIKE ANY ({show(test.value.array)})"
+    spellings = {"==": "=", "IS": "IS NOT DISTINCT FROM" if test.value.nullable else "IS"}
+    return show(test.value) if test.is_list else f"{column} {spellings.get(test.op, test.op)} {show(test.value)}"

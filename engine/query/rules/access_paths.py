@@ -11,11 +11,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from operator import is_
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import (
+    Access,
     HashAccess,
     Plan,
     PointAccess,
@@ -24,6 +26,7 @@ from exdbsql.engine.query.ir.plan import (
     SearchAccess,
     TidAccess,
     UnionAccess,
+    holds_plan,
     used_rels,
     walk,
 )
@@ -73,17 +76,26 @@ def _hashed(scan: Scan) -> Scan | None:
 
 def best_path(scan: Scan, statistics: Statistics) -> Path | None:
     """The cheapest path. None if there is none, or if a full scan is known to be cheaper."""
-    found = paths(scan, statistics)
-    while found:
-        best = min(found, key=_rank)
-        if not best.may_be_wide or used_rels(best.access):
-            return best
+    for path in sorted(paths(scan, statistics), key=_rank):
+        if not path.may_be_wide or used_rels(path.access):
+            return path
         size = max(SOME_ROWS, statistics.row_count(scan.table))
         full_scan = size * (join_costs.ROW + join_costs.FILTER * len(scan.filters))
-        found.remove(best)
-        if best.cost < full_scan or (best := counted(best, scan, statistics)).cost < full_scan:
-            return best
+        if path.cost < full_scan:
+            return path
+        exact = counted(path, scan, statistics)
+        if exact.cost < full_scan or (exact is path and _is_bounded(path.access)):
+            return exact
     return None
+
+
+def _is_bounded(access: Access) -> bool:
+    """Whether an access has bounds and no lists. Bounds that cannot be counted are assumed to be narrow."""
+    if isinstance(access, UnionAccess):
+        return any(map(_is_bounded, access.branches)) and not holds_plan(access)
+    if not isinstance(access, RangeAccess) or access.lists or access.skips:
+        return False
+    return bool(access.alternatives or access.low or access.high)
 
 
 def _rank(path: Path) -> tuple[float, int, int]:
@@ -91,7 +103,7 @@ def _rank(path: Path) -> tuple[float, int, int]:
 
 
 def paths(scan: Scan, statistics: Statistics) -> list[Path]:
-    """The paths that the filters of a scan allow. A lookup of one primary key makes the others needless."""
+    """The paths that the filters of a scan allow. A lookup of a few unique keys makes the others needless."""
     return _compared(_estimated_paths(scan, statistics), scan, statistics) if scan.filters else []
 
 
@@ -101,12 +113,10 @@ def _compared(found: list[Path], scan: Scan, statistics: Statistics) -> list[Pat
         return found
     direct = [one for one in found if not (isinstance(one.access, RangeAccess) and one.access.skips)]
     found = [path for path in found if not any(_is_narrower(other, path) for other in direct)]
-    if any(path.is_unique and path.rows <= _FEW_ROWS for path in found):
-        return [path if path.is_unique else replace(path, rows=max(path.rows, 2.0 * _FEW_ROWS)) for path in found]
-    if len({(path.used, path.candidate.predicate) for path in found}) == 1:
-        if not any(path.may_be_wide for path in found):
-            return found
-    return [counted(path, scan, statistics) for path in found] if len(found) > 1 else found
+    if unique := [path for path in found if path.is_unique and path.rows <= _FEW_ROWS]:
+        return unique
+    are_alike = len({(path.used, path.candidate.predicate, path.may_be_wide) for path in found}) == 1
+    return found if are_alike else [counted(path, scan, statistics) for path in found]
 
 
 def _is_narrower(path: Path, other: Path) -> bool:
@@ -114,8 +124,13 @@ def _is_narrower(path: Path, other: Path) -> bool:
     return has_more and not (other.candidate.is_partial or other.is_unique or isinstance(other.access, UnionAccess))
 
 
+@recursive
 def counted(path: Path, scan: Scan, statistics: Statistics) -> Path:
     """The path with its rows counted for the statement's values, if that is possible."""
+    if path.branches:
+        branches = tuple(counted(one, scan, statistics) for one in path.branches[:_FEW_ARMS])
+        rows = sum(one.rows for one in branches) * len(path.branches) / len(branches)
+        return path if all(map(is_, branches, path.branches)) else replace(path, rows=rows)
     count = None if path.is_unique else statistics.count(scan.table, path.access)
     return path if count is None else replace(path, rows=max(1.0, count))
 
@@ -174,7 +189,7 @@ def _union_paths(condition: Expr, arms: list[Conditions], scan: Scan, statistics
     used = frozenset([condition, *(one for one in scan.filters if any(one in path.used for path in branches))])
     rows, startup = sum(path.rows for path in branches), sum(path.startup + join_costs.SEEK for path in branches)
     access = UnionAccess(tuple(dict.fromkeys(path.access for path in branches)))
-    yield Path(access, frozenset(), used, rows, startup, _NO_INDEX, may_be_wide=True)
+    yield Path(access, frozenset(), used, rows, startup, _NO_INDEX, may_be_wide=True, branches=tuple(branches))
 
 
 @immutable

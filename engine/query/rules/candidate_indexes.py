@@ -98,8 +98,10 @@ def share_held(candidate: Candidate, scan: Scan, statistics: Statistics) -> floa
     """The share of the table's rows that an index has; one that is partial has been made because these are few."""
     if not candidate.is_partial:
         return 1.0
-    if not candidate.predicate or statistics.row_count(scan.table) < _FEW_ROWS:
-        return _SHARE_OF_PARTIAL_INDEX
+    size = statistics.row_count(scan.table)
+    if not candidate.predicate or size < _FEW_ROWS:
+        keys = (candidate.entries or 0) / size if size >= _FEW_ROWS else 0.0
+        return max(_SHARE_OF_PARTIAL_INDEX, keys)
     return statistics.share(replace(scan, filters=candidate.predicate))
 
 
@@ -113,7 +115,8 @@ def computed_candidate(
     matcher.pin(matched=implied)
     if not implied:
         return None
-    predicate = [one for one in filters if any(matcher.same(one, wanted, context) for wanted in bound.where)]
+    predicate = [one for one in filters if any(matcher.is_ensured(one, known, context) for known in bound.where)]
+    matcher.pin(matched=True)
     table = statistics.table(scan.table)
     parts = []
     for column, part, own, within in zip(

@@ -149,6 +149,8 @@ def _normalized(test: Expr) -> Expr:
             return _either(plain, e.IsNull(BOOLEAN, False, arg, False)) if negated and arg.nullable else plain
         case e.Not(arg=arg):
             return _negation(arg) or test
+        case Call(name="~<~" | "~<=~" | "~>~" | "~>=~", args=(left, right), routine=None):
+            return Compare(BOOLEAN, test.nullable, test.name.strip("~"), left, right)
         case Call(name=op, args=args) if test.template.startswith("ordered_as("):
             return _row_comparison(op, args)
     return test

@@ -11,7 +11,7 @@ from dataclasses import replace
 from math import prod
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Const, Expr, InList, InSubquery, ParamList
+from exdbsql.engine.query.ir.expressions import Const, Expr, InSubquery
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Access, ListAccess, PointAccess, RangeAccess, Scan, SeekAccess, used_rels
 from exdbsql.engine.query.rules import join_costs
@@ -40,6 +40,7 @@ class Path:
         candidate: the index.
         is_unique: whether each lookup finds at most one row.
         may_be_wide: whether paths of its kind often read most of the table.
+        branches: the paths of a union.
     """
 
     access: Access
@@ -50,6 +51,7 @@ class Path:
     candidate: Candidate
     is_unique: bool = False
     may_be_wide: bool = False
+    branches: tuple[Path, ...] = ()
 
     @property
     def cost(self) -> float:
@@ -60,8 +62,6 @@ class Path:
 
 def list_length(condition: Expr, statistics: Statistics) -> float:
     """The estimated number of values of IN or = ANY."""
-    if isinstance(condition, InList):
-        return float(sum(item.count if isinstance(item, ParamList) else 1 for item in condition.items))
     if isinstance(condition, InSubquery):
         return estimate(condition.plan, statistics)
     known = statistics.magnitude(condition)

@@ -17,10 +17,11 @@ from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.index_conditions import Conditions, Restriction, is_null_value
 from exdbsql.engine.query.runtime.patterns import PREFIX_FUNCTIONS
 from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.types.sql_types import BOOLEAN
+from exdbsql.schema.types.sql_types import BIGINT
 
 Alternatives = tuple[tuple[KeyTest, ...], ...]
 
+_ALL_ROWS: Final = 1_000_000
 _MOST_COMBINATIONS: Final = 64
 """An OR is ignored if multiplying it out with other ORs would give more alternatives."""
 
@@ -58,10 +59,13 @@ def _of_arms(arms: list[Conditions], keys: Sequence[KeyPart], statistics: Statis
 
 
 def _can_be_tested(one: Restriction, statistics: Statistics) -> bool:
+    """A pattern without a prefix is of no use."""
     if one.field is not None or has_effects(one.value):  # The filter computes the value again.
         return False
     if one.op not in PREFIX_FUNCTIONS or one.is_list:
         return True
     names = (("prefix_of", PREFIX_FUNCTIONS[one.op]),)
-    has_no_prefix = Call(BOOLEAN, one.value.nullable, "prefix", "(not prefix_of({0}))", (one.value,), names=names)
-    return not statistics.truth(has_no_prefix)
+    breadth = Call(
+        BIGINT, one.value.nullable, "prefix", f"(0 if prefix_of({{0}}) else {_ALL_ROWS})", (one.value,), names=names
+    )
+    return statistics.magnitude(breadth) != _ALL_ROWS  # Unlike `truth`, this has an answer in the first plan.

@@ -33,9 +33,9 @@ _NEARBY: Final = (timedelta(hours=-25), timedelta(0), timedelta(hours=25))
 
 
 def intervals(test: KeyTest, value: Any) -> list[Interval]:
-    """At least the column values that pass a test. For a list, `value` is a collection without NULL."""
+    """At least the column values that pass a test. For a list, `value` is a collection."""
     if test.is_list:
-        return _union([_interval(test, one) for one in yielding(value)])
+        return _union([_interval(test, one) for one in yielding(value) if one is not None])
     if value is None:
         return [NULL] if test.op == "IS" else [NOT_NULL] if test.op == "IS NOT" else []
     return [_interval(test, value)]

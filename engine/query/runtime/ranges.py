@@ -7,6 +7,7 @@ from itertools import chain, product
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.query.ir.plan import RangeAccess
@@ -29,6 +30,7 @@ Box = dict[int, list[Interval]]
 Span = tuple[Part, Interval | None]
 """The entries with a prefix, and with the next column in an interval if there is one."""
 
+_COUNTED_SPANS: Final = 8
 _MOST_SKIPS: Final = 256
 
 
@@ -78,14 +80,28 @@ class KeyRanges:
 
     def rows(self, txn: Reads, prefixes: Iterable[Part], values: Sequence[Any], items: bool) -> Iterator[Any]:
         """The rows, or items, of all ranges behind each prefix."""
-        boxes, reverse = self.boxes(values), self._access.reverse
+        boxes, reverse = self._boxes(values), self._access.reverse
         return chain.from_iterable(
             self._read(txn, span, reverse, items)
             for prefix in yielding(prefixes)
-            for span in (self._skipping(txn, prefix, boxes) if self._access.skips else self.spans(prefix, boxes))
+            for span in (self._skipping(txn, prefix, boxes) if self._access.skips else self._spans(prefix, boxes))
         )
 
-    def boxes(self, values: Sequence[Any]) -> list[Box]:
+    def estimate(self, prefix: Part, values: Sequence[Any], overlay: Overlay | None) -> int:
+        """About how many entries the ranges behind a prefix have. A few ranges stand for all."""
+        index, count, spans = self._index, 0, list(self._spans(prefix, self._boxes(values)))
+        some = spans[:: 1 + len(spans) // _COUNTED_SPANS]
+        for fixed, interval in some:
+            if len(fixed) == index.width:
+                count += index.store.estimate_value(index, fixed if index.width > 1 else fixed[0], overlay)
+                continue
+            start, stop = index.order.bounds(*self._bounds((fixed, interval)))
+            if interval and index.width > 1 and index.order.may_be_null[len(fixed)]:
+                start, stop = index.order.without_nulls(start, stop, index.order.entry(fixed))
+            count += index.store.estimate_range(index, start, stop, overlay)
+        return count and count * len(spans) // len(some)
+
+    def _boxes(self, values: Sequence[Any]) -> list[Box]:
         """The alternatives that some key can meet."""
         allowed, found = list(map(intervals, self.tests, values)), []
         for tests in self._alternatives:
@@ -96,13 +112,13 @@ class KeyRanges:
                 found.append(box)
         return found
 
-    def spans(self, prefix: Part, boxes: list[Box]) -> Iterator[Span]:
+    def _spans(self, prefix: Part, boxes: list[Box]) -> Iterator[Span]:
         """The ranges behind one prefix."""
         for at, value in enumerate(prefix):
             boxes = [box for box in boxes if at not in box or intersection(box[at], [point(value)])]
-        return self._spans(prefix, boxes)
+        return self._cut(prefix, boxes)
 
-    def _spans(self, prefix: Part, boxes: list[Box]) -> Iterator[Span]:
+    def _cut(self, prefix: Part, boxes: list[Box]) -> Iterator[Span]:
         at, order = len(prefix), self._index.order
         segments = _segments(boxes, at)
         if segments and order.nulls[at].is_low and segments[-1][0] == NULL:
@@ -113,7 +129,7 @@ class KeyRanges:
             if not allowing:
                 yield prefix, interval
             elif all(at + 1 in box for box in allowing):
-                yield from self._spans((*prefix, interval[0][1]), allowing)
+                yield from self._cut((*prefix, interval[0][1]), allowing)
             else:
                 yield (*prefix, interval[0][1]), None
 
@@ -121,17 +137,19 @@ class KeyRanges:
         """The ranges behind each value of the next column. If it has many values after all, the rest is one range."""
         index, at, rest = self._index, len(prefix), NOT_NULL
         if index.order.may_be_null[at]:
-            yield from self.spans((*prefix, None), boxes)
+            yield from self._spans((*prefix, None), boxes)
         for _ in range(_MOST_SKIPS):
-            row = next(iter(txn.range(index, *self.bounds((prefix, rest)), index.order.descending[at], False, 1)), None)
+            row = next(
+                iter(txn.range(index, *self._bounds((prefix, rest)), index.order.descending[at], False, 1)), None
+            )
             if row is None:
                 return
             value = index.value_of(row)[at]
-            yield from self.spans((*prefix, value), boxes)
+            yield from self._spans((*prefix, value), boxes)
             rest = point(value)[1], HIGHEST
         yield prefix, rest
 
-    def bounds(self, span: Span) -> tuple[Any, Any, bool, bool]:
+    def _bounds(self, span: Span) -> tuple[Any, Any, bool, bool]:
         """The bounds for `Reads.range` of a span that is not a whole key."""
         prefix, interval = span
         (_, low, is_above_low), (_, high, is_above_high) = interval or NOT_NULL
@@ -143,7 +161,7 @@ class KeyRanges:
     def _read(self, txn: Reads, span: Span, reverse: bool, items: bool) -> Iterable[Any]:
         index, (prefix, interval) = self._index, span
         if len(prefix) < index.width:
-            return (txn.range_items if items else txn.range)(index, *self.bounds(span), reverse, interval is None)
+            return (txn.range_items if items else txn.range)(index, *self._bounds(span), reverse, interval is None)
         key = prefix if index.width > 1 else prefix[0]
         if not index.is_primary:
             return (txn.seek_items if items else txn.seek)(index, key)

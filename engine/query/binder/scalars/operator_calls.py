@@ -13,8 +13,9 @@ from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, 
 from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.manifests import listing
+from exdbsql.schema.base.tokens import CODE_POINT_COMPARISONS
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, CIDR, DOUBLE, INET, INTEGER, JSONB, NUMERIC, TEXT
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CIDR, DOUBLE, INET, INTEGER, JSONB, NUMERIC, TEXT
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
@@ -76,6 +77,8 @@ def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: 
         return field_domains.checked(context.dictionary, call) if registered.function.types_too else call
     if op in texts.MATCH_OPERATORS:
         return texts.match_operator(context, node, left, right)
+    if op in CODE_POINT_COMPARISONS:
+        return _by_code_point(context, node, left, right)
     if not any(side.type is not None and side.type.is_array for side in (left, right)):
         left, right = extension_operators.as_text(left), extension_operators.as_text(right)
     if op in _ARITHMETIC:
@@ -96,6 +99,14 @@ def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: 
     if found is None:
         raise operators.no_operator(context, node, op, (left, right))
     return found
+
+
+def _by_code_point(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
+    """The result is a call, because a `Compare` would follow the collation of its operands."""
+    if not all(side.type is None or side.type.is_text for side in (left, right)):
+        raise operators.no_operator(context, node, node.op, (left, right))
+    args = operators.comparable(context, node, node.op, left, right)
+    return Call(BOOLEAN, any(arg.nullable for arg in args), node.op, f"({{0}} {node.op.strip('~')} {{1}})", args)
 
 
 def _bitwise(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:

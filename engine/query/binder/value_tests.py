@@ -1,0 +1,84 @@
+"""Recognizes conditions that compare one expression with values, and decides whether one implies another."""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Callable, Iterable
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InArray, InList, IsTruth, Not
+from exdbsql.engine.query.ir.plan import used_rels
+from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
+
+_FLIPPED: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "==", "!=": "!="}
+_HOLDS: Final[dict[str, Callable[[Any, Any], bool]]] = {
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
+
+
+class ValueTest(NamedTuple):
+    """``side op values``. ``==`` is IN, ``!=`` is NOT IN, and a bound has one value. An array stands for its elements."""
+
+    side: Expr
+    op: str
+    values: tuple[Expr, ...]
+    is_array: bool = False
+
+
+def value_test(condition: Expr) -> ValueTest | None:
+    """The test that is TRUE for the same rows as a condition, if there is one."""
+    match condition:
+        case Compare(left=left, op=op, right=right):
+            found = ValueTest(left, op, (right,)) if used_rels(left) else ValueTest(right, _FLIPPED[op], (left,))
+        case InList(arg=side, items=items) | Not(arg=InList(arg=side, items=items)):
+            found = ValueTest(side, "!=" if isinstance(condition, Not) else "==", items)
+        case Not(arg=Compare(op="==", left=side, right=value)):
+            found = ValueTest(side, "!=", (value,))
+        case InArray(arg=side, array=array) | Call(name="== ANY", args=(side, array), routine=None):
+            found = ValueTest(side, "==", (array,), True)
+        case Call(name="!= ALL", args=(side, array), routine=None):
+            found = ValueTest(side, "!=", (array,), True)
+        case (Column() as side) | Not(arg=Column() as side):
+            found = ValueTest(side, "==", (Const(BOOLEAN, False, side is condition),))
+        case IsTruth(arg=Column() as side, negated=False):
+            found = ValueTest(side, "==", (Const(BOOLEAN, False, condition.value),))
+        case _:
+            return None
+    return None if used_rels(found.values) else found
+
+
+def implication(given: ValueTest, wanted: ValueTest) -> Expr:
+    """The condition on their values under which one test implies another of the same side."""
+    args = _collected(given), _collected(wanted)
+    template, names = f"is_implied({given.op!r}, {{0}}, {wanted.op!r}, {{1}})", (("is_implied", is_implied),)
+    return Call(BOOLEAN, any(arg.nullable for arg in args), "implies", template, args, names=names)
+
+
+def _collected(test: ValueTest) -> Expr:
+    if test.is_array:
+        return Call(TEXT, test.values[0].nullable, "values", "{0}.flat()", test.values)
+    template = f"[{', '.join(f'{{{at}}}' for at in range(len(test.values)))}]"
+    return Call(TEXT, False, "values", template, test.values, strict=False)
+
+
+def is_implied(op: str, values: Iterable[Any], wanted_op: str, wanted_values: Iterable[Any]) -> bool:
+    """Whether ``x op values`` implies ``x wanted_op wanted_values`` for every x. False in case of doubt."""
+    try:
+        given, wanted = set(values), set(wanted_values)
+        if not given or None in given or None in wanted:
+            return False
+        if op == "!=":
+            return wanted_op == "!=" and wanted <= given
+        if wanted_op == "==":
+            return op == "==" and given <= wanted
+        if wanted_op == "!=":
+            return given.isdisjoint(wanted) if op == "==" else not any(_HOLDS[op](one, *given) for one in wanted)
+        if op == "==":
+            return all(_HOLDS[wanted_op](one, *wanted) for one in yielding(given))
+        return op[0] == wanted_op[0] and _HOLDS[wanted_op if op.endswith("=") else op + "="](*given, *wanted)
+    except (TypeError, ArithmeticError):
+        return False
