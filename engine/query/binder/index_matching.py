@@ -135,11 +135,13 @@ class Matcher:
     Attributes:
         pinned: the slots of the literals that were compared.
         decisive: the subset that was compared for equality.
+        has_asked: whether a result depended on `truth`.
     """
 
     def __init__(self, context: StatementContext | None, rel: int, truth: Truth | None = None) -> None:
         self.context = context
         self.truth = truth
+        self.has_asked = False
         self.rel = rel
         self.pinned: set[int] = set()
         self.decisive: set[int] = set()
@@ -224,6 +226,7 @@ class Matcher:
         given, wanted = (other, mine) if is_reversed else (mine, other)
         has_few_values = mine.op == other.op == "==" or all(isinstance(one, Const) for one in mine.values)
         if self.truth is not None and not (has_few_values and self._are_literals(mine, other)):
+            self.has_asked = True
             return bool(self.truth(implication(given, wanted)))
         left, right = ([self._value(one, decisive=True) for one in test.values] for test in (given, wanted))
         return is_implied(given.op, left, wanted.op, right)

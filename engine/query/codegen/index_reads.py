@@ -108,8 +108,10 @@ class IndexReads:
         return self._listed(part) if is_list else f"({self.compiler.value(part)},)"
 
     def _rows(self, part: Expr, is_list: bool) -> str:
-        has_rows = is_list and isinstance(part, InSubquery) and len(part.args) > 1
-        return self._listed(part) if has_rows else f"zip({self._values(part, is_list)})"
+        if is_list and isinstance(part, InSubquery) and len(part.args) > 1:
+            rows = self.compiler.subqueries.call(part.plan, self.compiler.frame, "in_rows", "{0}")
+            return f"filter(lambda row: None not in row, {rows})"
+        return f"zip({self._values(part, is_list)})"
 
     def _prefixes(self, access: p.RangeAccess) -> str:
         if not access.lists:

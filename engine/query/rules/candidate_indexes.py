@@ -13,7 +13,7 @@ from typing import Final
 from exdbsql.engine.query.binder.index_matching import BoundIndex
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.immutable import immutable
-from exdbsql.engine.query.ir.plan import Scan
+from exdbsql.engine.query.ir.plan import Scan, walk
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.model.table import IndexDef, Table
@@ -111,9 +111,11 @@ def computed_candidate(
     """A partial index, or one over expressions; None where the filters do not imply its condition."""
     matcher = statistics.matcher(scan.rel)
     context = bound.contexts[-1]
-    implied = all(matcher.implies(filters, wanted, context) for wanted in bound.where)
+    implied = all([matcher.implies(filters, wanted, context) for wanted in bound.where])  # noqa: C419  # each may pin
     matcher.pin(matched=implied)
     if not implied:
+        if matcher.has_asked:
+            _pin_literals(bound, filters, scan.rel, statistics)
         return None
     predicate = [one for one in filters if any(matcher.is_ensured(one, known, context) for known in bound.where)]
     matcher.pin(matched=True)
@@ -131,6 +133,14 @@ def computed_candidate(
     entries = statistics.entries(scan.table, index.name)
     restrictions = 0 if index.where is None else max(1, len(bound.where))
     return Candidate(index.name, tuple(parts), bound.unique, tuple(predicate), restrictions, entries)
+
+
+def _pin_literals(bound: BoundIndex, filters: tuple[Expr, ...], rel: int, statistics: Statistics) -> None:
+    """Pin the literals of key expressions. A variant for other values may use the index, but cannot pin any more."""
+    for part, context in zip(bound.parts, bound.contexts, strict=False):
+        for node in walk(filters) if part is not None else ():
+            if type(node) is type(part):
+                _comparison(statistics, rel, part, context)(node)
 
 
 def _comparison(

@@ -54,6 +54,11 @@ class Path:
     branches: tuple[Path, ...] = ()
 
     @property
+    def lookups(self) -> float:
+        """`startup` as a number of index lookups."""
+        return self.startup / join_costs.SEEK
+
+    @property
     def cost(self) -> float:
         """In units of `join_costs`. A lookup of the primary key gives the row itself."""
         is_direct = self.is_unique and self.candidate.name is None

@@ -68,7 +68,7 @@ def _matched(scan: Scan, found: OrderedPath, keys: Sequence[SortKey]) -> Ordered
         width += 1
     if not parts:
         return None
-    access = replace(found.access, reverse=reverse, is_ordered=True)
+    access = replace(found.access, reverse=reverse)
     return OrderedScan(scan.by(access, found.path.ensured), found, width, len(found.fixed) + parts)
 
 
@@ -84,7 +84,7 @@ def cheapest(scans: Sequence[OrderedScan], width: int, rows: float, demand: Dema
             share += ties / max(1.0, path.rows)
         share = min(1.0, share)
         reading = path.rows * (join_costs.SEEK_ROW + join_costs.FILTER * len(scan.filters))
-        return Priced(found, share, path.lookups * join_costs.RANGE + share * (reading + has_ties * rows * _SORT_ROW))
+        return Priced(found, share, path.startup + share * (reading + has_ties * rows * _SORT_ROW))
 
     return min(map(priced, scans), key=attrgetter("cost"))
 

@@ -118,13 +118,13 @@ def compare(seed, monkeypatch, queries):
             assert found == wanted if "ORDER" in sql else sorted(found) == sorted(wanted), sql
 
 
-@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 15))])
+@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 12))])
 def test_paths_find_the_rows_of_a_full_scan(seed, monkeypatch):
     compare(seed, monkeypatch, 50)
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("seed", range(15, 75))
+@pytest.mark.parametrize("seed", range(12, 75))
 def test_many_seeds(seed, monkeypatch):
     compare(seed, monkeypatch, 100)
 

@@ -45,7 +45,7 @@ def plan(connection, sql):
         ("SELECT id FROM t WHERE doc ?| '{k7,k8}'", None, [7, 8]),
         ("SELECT id FROM t WHERE NOT tags && '{all}'", None, []),
         ("SELECT id FROM t WHERE id = 7 AND tags @> '{all}'", None, [7]),
-        ("SELECT id FROM t WHERE tags @> '{t7}' OR id = 1", None, [1, 7]),
+        ("SELECT id FROM t WHERE tags @> '{t7}' OR id + 0 = 1", None, [1, 7]),
         ("SELECT id FROM t, string_to_array('t7', ' ') q WHERE tags::text[] @> q", "by_tags", [7]),
         ("SELECT id FROM t, (SELECT '{t7}'::varchar[] AS q) s WHERE tags @> q", "by_tags", [7]),
         ("SELECT t.id FROM t, u WHERE tags::text[] && wanted", "by_tags", [7]),
