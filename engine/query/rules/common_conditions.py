@@ -16,13 +16,13 @@ from exdbsql.schema.types.sql_types import BOOLEAN
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
-    """Rewrite the conditions of filters and inner joins."""
+    """Rewrite the conditions of filters, inner joins and left joins."""
 
     def change(node: Plan) -> Plan:
         if isinstance(node, Filter):
             return Filter(node.child, _rewritten(node.conditions))
-        if isinstance(node, Join) and node.kind == "inner" and node.conditions:
-            return Join("inner", node.left, node.right, _rewritten(node.conditions))
+        if isinstance(node, Join) and node.kind != "full" and node.conditions:
+            return Join(node.kind, node.left, node.right, _rewritten(node.conditions))
         return node
 
     changed: Plan = map_plans(plan, change)

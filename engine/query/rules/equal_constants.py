@@ -40,8 +40,8 @@ def _carried(stream: Plan, known: list[Expr], rels: frozenset[int]) -> Plan:
     """A part of the join of `rels`, of which only the rows that meet the `known` conditions matter."""
     match stream:
         case Scan():
-            found = {_fixed_side(one): one for one in implied(stream.rel, known, rels)}
-            fixed = set(map(_fixed_side, stream.filters if found else ()))
+            found = {fixed_side(one): one for one in implied(stream.rel, known, rels)}
+            fixed = set(map(fixed_side, stream.filters if found else ()))
             return push(stream, [one for side, one in found.items() if side and side not in fixed])
         case Filter():
             child = _carried(stream.child, known, rels)
@@ -53,7 +53,7 @@ def _carried(stream: Plan, known: list[Expr], rels: frozenset[int]) -> Plan:
     return stream
 
 
-def _fixed_side(condition: Expr) -> Expr | None:
+def fixed_side(condition: Expr) -> Expr | None:
     """The expression that a condition equates with a constant which may be copied, if any."""
     if not isinstance(condition, Compare) or condition.op != "==" or len(used_rels(condition)) != 1:
         return None

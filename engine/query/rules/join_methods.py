@@ -15,13 +15,14 @@ from typing import Final
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Plan, Scan, provided_rels, used_rels
 from exdbsql.engine.query.rules import join_costs
-from exdbsql.engine.query.rules.access_paths import Path, best_path
+from exdbsql.engine.query.rules.access_paths import Path, best_path, paths
 from exdbsql.engine.query.rules.common import Rule, Statistics
+from exdbsql.engine.query.rules.equal_constants import fixed_side
 from exdbsql.engine.query.rules.estimates import covers_unique_key
 from exdbsql.engine.query.rules.join_keys import split_equality
 from exdbsql.engine.query.rules.lateral_sides import LATERAL_CALL, LateralSide, lateral_side
 
-_RUNS: Final = 10.0
+RUNS: Final = 10.0
 """The assumed number of runs of a correlated subquery. They share the hash tables that read no outer row."""
 
 
@@ -50,16 +51,31 @@ class JoinMethods:
 
     def __post_init__(self) -> None:
         right, own = self.right, provided_rels(self.right)
-        keys = [pair for one in self.conditions if (pair := split_equality(one, self.left_rels, own))]
+        keys = {one: pair[1] for one in self.conditions if (pair := split_equality(one, self.left_rels, own))}
         self._lookup_cost = inf
-        if isinstance(right, Scan) and right.access is None and self.conditions:
-            path = best_path(replace(right, filters=(*self.conditions, *right.filters)), self.statistics)
-            if path is not None and used_rels(path.access) & self.left_rels:
-                self.path = path
-                self._lookup_cost = path.cost + path.rows * join_costs.FILTER * (1 + len(right.filters))
-        self._build_cost, self._probe_cost = self._gathering([key for _, key in keys])
+        if isinstance(right, Scan) and right.access is None and self.conditions and (path := self._path(right, keys)):
+            self.path = path
+            self._lookup_cost = path.cost + path.rows * join_costs.FILTER * (1 + len(right.filters))
+        self._build_cost, self._probe_cost = self._gathering(list(keys.values()))
         if self.is_correlated and self.path is None and isinstance(right, Scan) and not used_rels(right):
-            self._build_cost /= _RUNS
+            self._build_cost /= RUNS
+
+    def _path(self, scan: Scan, keys: dict[Expr, Expr]) -> Path | None:
+        """The best path, if it depends on the left row. `keys` has the scan's operand of each equality.
+
+        If a filter fixes such an operand, its constant chooses the index, because only its rows can be counted.
+        """
+        constants = {side: one for one in scan.filters if (side := fixed_side(one)) in keys.values()}
+        others = (one for one in self.conditions if keys.get(one) not in constants)
+        best = best_path(replace(scan, filters=(*others, *scan.filters)), self.statistics)
+        if best is None or used_rels(best.access) & self.left_rels:
+            return best
+        if not best.used.isdisjoint(constants.values()):
+            filters = (one for one in scan.filters if one not in constants.values())
+            for path in paths(replace(scan, filters=(*self.conditions, *filters)), self.statistics):
+                if path.candidate.name == best.candidate.name and used_rels(path.access) & self.left_rels:
+                    return replace(path, rows=best.rows)
+        return None
 
     def _gathering(self, keys: list[Expr]) -> tuple[float, float]:
         """The cost before the first left row, and that for each left row."""

@@ -15,13 +15,14 @@ from operator import attrgetter
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import Filter, Join, Plan, provided_rels
+from exdbsql.engine.query.ir.plan import Filter, HashAccess, Join, Plan, Scan, provided_rels
 from exdbsql.engine.query.rules import join_costs
+from exdbsql.engine.query.rules.access_paths import choose
 from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.costs import Cost, cost
 from exdbsql.engine.query.rules.estimates import estimate, relations_of, share_of
 from exdbsql.engine.query.rules.join_graph import Edge, JoinGraph, Relation
-from exdbsql.engine.query.rules.join_methods import JoinMethods
+from exdbsql.engine.query.rules.join_methods import RUNS, JoinMethods
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.recursion import recursive
 
@@ -107,8 +108,12 @@ class JoinSearch:
 
     def _leaf(self, bit: int, relation: Relation) -> Tree:
         edges = sum(1 << at for at, edge in enumerate(self._graph.edges) if edge.needs & bit)
-        self._costs[bit] = price = cost(relation.plan, self._statistics)
-        return Tree(bit, edges, estimate(relation.plan, self._statistics), price.total, relation=relation)
+        plan, statistics = relation.plan, self._statistics
+        rows, price = estimate(plan, statistics), cost(plan, statistics)
+        if self._is_correlated and _is_hashed(plan, statistics):
+            price = Cost(price.total / RUNS, price.total / RUNS + rows * join_costs.ROW)
+        self._costs[bit] = price
+        return Tree(bit, edges, rows, price.total, relation=relation)
 
     def cheapest(self) -> Tree:
         """The tree that gives all rows at the least cost."""
@@ -209,3 +214,8 @@ class JoinSearch:
 
 def _can_lead(tree: Tree) -> bool:
     return tree.relation is None or tree.relation.can_lead
+
+
+def _is_hashed(plan: Plan, statistics: Statistics) -> bool:
+    """Whether a scan will find the partners of an outer query's row in a hash table."""
+    return isinstance(plan, Scan) and plan.access is None and isinstance(choose(plan, statistics).access, HashAccess)

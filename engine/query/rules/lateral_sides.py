@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import Derived, Filter, Plan, Scan, holds_plan, provided_rels, used_rels, walk
+from exdbsql.engine.query.ir.plan import Derived, Filter, Join, Plan, Scan, holds_plan, provided_rels, used_rels, walk
 from exdbsql.engine.query.ir.volatility import may_move, needs_guard
 from exdbsql.engine.query.rules.access_paths import best_path
 from exdbsql.engine.query.rules.common import Rule, Statistics
@@ -21,6 +21,7 @@ from exdbsql.engine.query.rules.costs import cost
 from exdbsql.engine.query.rules.join_graph import inputs_in_tree
 from exdbsql.engine.query.rules.pushdown import push
 from exdbsql.engine.query.rules.subquery_filters import parameterized
+from exdbsql.schema.base.recursion import recursive
 
 LATERAL_CALL: Final = 150.0
 """The cost of starting a lateral side."""
@@ -49,21 +50,29 @@ def lateral_side(
     ]
     if not moved or not 0 < len(_scans(right)) <= _MOST_TABLES or not may_move(right):
         return None
+    side = _restricted(right, moved, statistics)
     if inputs_in_tree(right):
-        side, conditions = push(right, moved), tuple(one for one in conditions if one not in moved)
-    else:  # The join keeps its conditions, because a recheck after a lock wait does not run the subquery again.
-        side = _restricted(right, moved, statistics)
+        side, conditions = push(side, moved), tuple(one for one in conditions if one not in moved)
     if not _uses_indexes(side, left_rels, statistics):
         return None
     side = replan(side, statistics)
     return LateralSide(side, conditions, LATERAL_CALL + cost(side, statistics).total)
 
 
+@recursive
 def _restricted(side: Plan, conditions: list[Expr], statistics: Statistics) -> Plan:
-    """A subquery with those of the conditions that can enter it."""
+    """A side whose subqueries have copies of the conditions on them.
+
+    The originals must stay, because a recheck after a lock wait does not run a subquery again.
+    """
     match side:
         case Filter(is_one_time=False):
             return replace(side, child=_restricted(side.child, conditions, statistics))
+        case Join(kind="inner" | "left", left=left, right=right):
+            of_left = [one for one in conditions if not used_rels(one) & provided_rels(right)]
+            of_right = [one for one in conditions if side.kind == "inner" and not used_rels(one) & provided_rels(left)]
+            left, right = _restricted(left, of_left, statistics), _restricted(right, of_right, statistics)
+            return replace(side, left=left, right=right)
         case Derived():
             for condition in conditions:
                 side = parameterized(side, (condition,), statistics) or side
