@@ -124,12 +124,13 @@ class SubqueryCompiler:
     def has_match(self, expr: HasMatch, compiler: ExpressionCompiler) -> str:
         """Whether values are a key of a subquery's rows."""
         wanted = key_of(expr.args, compiler)
+        if not isinstance(expr.plan, Project):
+            return f"({wanted} in {self.value_set(expr, compiler)}.values)"
         made = self._once(expr.plan, expr.plan, "keys_of", partial(self._key_set, expr.plan))
         return f"({wanted} in {made})"
 
-    def _key_set(self, plan: Plan, place: Frame) -> str:
+    def _key_set(self, plan: Project, place: Frame) -> str:
         """The variable of the set of a subquery's rows, bare for one column, without those that have a NULL."""
-        assert isinstance(plan, Project)
         inner = Frame(self.module, place.lines)
         found = column_scan(plan.child, plan.exprs)
         if found is None:
@@ -150,17 +151,17 @@ class SubqueryCompiler:
 
     def membership(self, expr: InSubquery, compiler: ExpressionCompiler) -> str:
         """Three-valued IN."""
-        args = [compiler.value(a) for a in expr.args]
-        if len(args) > 1 or expr.plan in self.module.pipelined:
+        if expr.plan in self.module.pipelined:
+            args = [compiler.value(a) for a in expr.args]
             rows = self.call(expr.plan, compiler.frame, "in_rows", "{0}")
             return f"row_in(({', '.join(args)},), {rows})"
-        return f"{self.value_set(expr, compiler)}.contains({args[0]})"
+        return f"{self.value_set(expr, compiler)}.contains({key_of(expr.args, compiler)})"
 
     def membership_true(self, expr: InSubquery, compiler: ExpressionCompiler) -> str:
         """Whether IN is TRUE."""
-        if len(expr.args) > 1 or expr.plan in self.module.pipelined:
+        if expr.plan in self.module.pipelined:
             return self.membership(expr, compiler)
-        return f"({compiler.value(expr.args[0])} in {self.value_set(expr, compiler)}.values)"
+        return f"({key_of(expr.args, compiler)} in {self.value_set(expr, compiler)}.values)"
 
     def membership_false(self, expr: InSubquery, compiler: ExpressionCompiler) -> str | None:
         """Whether IN is FALSE, for one argument that is never NULL; None for others."""
@@ -169,9 +170,11 @@ class SubqueryCompiler:
         values = self.value_set(expr, compiler)
         return f"({compiler.value(expr.args[0])} not in {values}.values and not {values}.has_null)"
 
-    def value_set(self, expr: InSubquery, compiler: ExpressionCompiler) -> str:
-        """The set of a subquery's values, as a ValueSet."""
-        return self.call(expr.plan, compiler.frame, "in_query", "ValueSet({0})")
+    def value_set(self, expr: InSubquery | HasMatch, compiler: ExpressionCompiler) -> str:
+        """The set of a subquery's values, as a ValueSet or a RowSet."""
+        return self.call(
+            expr.plan, compiler.frame, "in_query", "ValueSet({0})" if len(expr.args) == 1 else "RowSet({0})"
+        )
 
     def quantified(self, expr: Quantified, compiler: ExpressionCompiler) -> str:
         """``op ANY`` and ``op ALL``."""

@@ -127,7 +127,7 @@ def show(expr: Any) -> str:
             return "EXISTS (subquery)"
         case HasMatch(args=wanted, plan=Project(exprs=keys)):
             return f"EXISTS (hashed subquery: {show_equal(keys, wanted)})"
-        case InSubquery():
+        case InSubquery() | HasMatch():
             args = ", ".join(map(show, expr.args))
             return f"{args if len(expr.args) == 1 else f'({args})'} IN (subquery)"
         case Quantified():

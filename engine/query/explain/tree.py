@@ -65,7 +65,7 @@ class _Describer:
     def _tree(self, plan: Plan) -> PlanNode:
         node = self._node(plan)
         first_input = sum(bool(child.subplan_name) for child in node.children)
-        node.children[first_input:first_input] = [self._subplan(one.plan) for one in subqueries(plan)]
+        node.children[first_input:first_input] = [self._subplan(one.plan) for one in dict.fromkeys(subqueries(plan))]
         outputs: Iterable[Expr | p.OutputColumn]
         if isinstance(plan, p.Project):
             outputs = plan.exprs
@@ -164,7 +164,8 @@ def _headline(plan: Plan) -> PlanNode:
             sets = ", ".join(f"({', '.join(show(plan.keys[at]) for at in places)})" for places in plan.sets)
             return PlanNode("MixedAggregate", {"Grouping Sets": sets}, {"Node Type": "Aggregate", "Strategy": "Mixed"})
         case p.Window():
-            return PlanNode("WindowAgg", {"Window": ", ".join(map(_window_call, plan.calls))})
+            until = "" if plan.run_condition is None else show(plan.run_condition)
+            return PlanNode("WindowAgg", {"Window": ", ".join(map(_window_call, plan.calls)), "Run Condition": until})
         case p.Recursive():
             return PlanNode("Recursive Union")
         case p.ParamRows() | p.Values():
@@ -172,13 +173,13 @@ def _headline(plan: Plan) -> PlanNode:
         case p.Distinct():
             return PlanNode("Unique")
         case p.Sort():
-            return PlanNode("Sort", {"Sort Key": _sort_keys(plan)})
+            return PlanNode("Incremental Sort" if plan.presorted else "Sort", {"Sort Key": _sort_keys(plan)})
         case p.Limit():
             return _limit(plan)
         case p.LimitWithTies():
             return PlanNode("Limit With Ties", {"Rows": show(plan.limit)}, {"Node Type": "Limit"})
         case p.SetOperation(op="UNION", every=True):
-            return PlanNode("Append")
+            return PlanNode("Merge Append" if plan.order else "Append")
         case p.SetOperation():
             command = plan.op.capitalize() + " All" * plan.every
             identity = {"Node Type": "SetOp", "Strategy": "Hashed", "Command": command}

@@ -8,6 +8,7 @@ A type of None means *unknown*: a string literal, NULL or parameter whose contex
 
 from __future__ import annotations
 
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, Literal
 
 from exdbsql.engine.query.ir.immutable import immutable
@@ -239,18 +240,27 @@ class Exists(Expr):
 
 @immutable
 class HasMatch(Expr):
-    """A hashed EXISTS: whether the uncorrelated `plan` has a row with these values, none of which is NULL."""
+    """A hashed EXISTS: whether the uncorrelated `plan` has a row with these values, none of which is NULL.
+
+    `unplanned` is as in `InSubquery`.
+    """
 
     args: tuple[Expr, ...]
     plan: Plan
+    unplanned: object = field(default=None, compare=False, repr=False)
 
 
 @immutable
 class InSubquery(Expr):
-    """``args IN (plan)``, one argument for each column."""
+    """``args IN (plan)``, one argument for each column.
+
+    `unplanned` is set while the optimizer may still choose index probes. It is an earlier form of the uncorrelated
+    `plan`, and `walk` omits it.
+    """
 
     args: tuple[Expr, ...]
     plan: Plan
+    unplanned: object = field(default=None, compare=False, repr=False)
 
 
 @immutable

@@ -6,10 +6,11 @@ This package may import `schema` and the storage packages of `engine`. Within `e
 `runtime`, `library`, `catalog`, `functions`, `parser`, `semantics`, `binder`.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Call, Exists, InSubquery, Logical, Quantified
+from exdbsql.engine.query.ir.expressions import Call, Exists, HasMatch, InSubquery, IsNull, Logical, Quantified
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Cut,
@@ -26,6 +27,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.rules import (
     access_paths,
+    anti_joins,
     common_conditions,
     constant_conditions,
     early_stop,
@@ -44,8 +46,10 @@ from exdbsql.engine.query.rules import (
     pushdown,
     rank_limits,
     row_groups,
+    semi_joins,
     subquery_filters,
     subquery_limits,
+    subquery_probes,
     unused_sort_keys,
     value_lists,
 )
@@ -58,14 +62,16 @@ RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (value_lists.apply, (Logical, Call, Quantified)),
     (plain_exists.apply, (Exists,)),
     (in_subqueries.apply, (InSubquery,)),
+    (anti_joins.apply, (IsNull,)),
+    (hashed_exists.apply, (Exists,)),
     (one_time_filters.apply, (Filter, Join)),
     (pushdown.apply, (Filter, Join)),
     (join_removal.apply, (Join,)),
     (subquery_filters.apply, (Derived,)),
     (subquery_limits.apply, (Derived,)),
+    (semi_joins.apply, (Exists, HasMatch, InSubquery)),
     (equal_constants.apply, (Join,)),
     (join_order.apply, (Join,)),
-    (hashed_exists.apply, (Exists,)),
     (extremes.apply, (Aggregate,)),
     (early_stop.apply, (Limit, LimitWithTies)),
     (rank_limits.apply, (Window,)),
@@ -79,6 +85,10 @@ RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
 )
 """Each rule, with the classes of nodes of which a plan must have one for it to apply."""
 
+_FIRST_PROBE_RULE: Final = [rule for rule, _ in RULES].index(semi_joins.apply) + 1
+_PROBE_RULES: Final = [entry for entry in RULES[_FIRST_PROBE_RULE:] if entry[0] is not late_subqueries.apply]
+"""The rules that plan a saved subquery again. `late_subqueries` numbers new relations, so it needs the whole plan."""
+
 disabled: Final[set[str]] = set()
 """The module names of the rules that are switched off in this process. Cached plans are not affected."""
 
@@ -89,9 +99,16 @@ def is_enabled(rule: Callable[..., object]) -> bool:
 
 
 def optimise(plan: Plan, statistics: Statistics) -> Plan:
-    """`plan` after all rules."""
+    """`plan` after all rules. `subquery_probes` comes last, and uses the others to plan subqueries a second time."""
+    plan = _applied(RULES, plan, statistics)
+    if is_enabled(subquery_probes.apply) and not {HasMatch, InSubquery}.isdisjoint(map(type, walk(plan))):
+        return subquery_probes.apply(plan, statistics, partial(_applied, _PROBE_RULES))
+    return plan
+
+
+def _applied(rules: Iterable[tuple[Rule, tuple[type, ...]]], plan: Plan, statistics: Statistics) -> Plan:
     classes = set(map(type, walk(plan)))
-    for rule, needed in RULES:
+    for rule, needed in rules:
         if not classes.isdisjoint(needed) and is_enabled(rule) and (changed := rule(plan, statistics)) is not plan:
             plan = keeping_locks(plan, changed) if Limit in classes else changed
             classes = set(map(type, walk(plan)))

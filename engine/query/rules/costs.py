@@ -10,12 +10,15 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.ir import plan as p
-from exdbsql.engine.query.ir.expressions import Compare, Exists, Expr, conjuncts
+from exdbsql.engine.query.ir.expressions import Compare, Exists, Expr, InSubquery, conjuncts
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Join, Plan, Scan, holds_plan, provided_rels, used_rels
 from exdbsql.engine.query.rules import access_paths, join_costs
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.estimates import ITERATIONS, estimate, rows_wanted
 from exdbsql.schema.base.recursion import recursive
+
+INDEX_PROBE: Final = join_costs.RANGE
+"""The assumed cost of a correlated subquery that is not planned yet."""
 
 _SORTED_ROW: Final = 3 * join_costs.TUPLE
 _TOP_ROW: Final = 3 * join_costs.ROW
@@ -58,6 +61,11 @@ def subqueries(node: Plan) -> Iterator[Any]:
         todo += reversed(item if isinstance(item, tuple) else [getattr(item, n) for n in CHILD_FIELDS[type(item)]])
 
 
+def drivers(scan: Scan) -> list[InSubquery]:
+    """The subqueries whose values the access path of a scan looks up."""
+    return [one for one in subqueries(replace(scan, filters=())) if isinstance(one, InSubquery)]
+
+
 def evaluations(node: Plan, statistics: Statistics) -> float:
     """For how many rows one run of a node evaluates its subqueries. Its other conditions are tested first."""
     match node:
@@ -89,13 +97,24 @@ class Pricing:
         """The cost of a node, including its inputs and subqueries."""
         if id(plan) not in self._known:
             found = self._without_subqueries(plan)
-            for subquery in subqueries(plan):
-                if used_rels(subquery.plan):
-                    found = found.plus(during=self.of_subquery(subquery) * evaluations(plan, self._statistics))
-                else:
-                    found = found.plus(before=self.of_subquery(subquery))
+            for subquery in dict.fromkeys(subqueries(plan)):
+                found = self._with_subquery(found, subquery, plan)
             self._known[id(plan)] = plan, found
         return self._known[id(plan)][1]
+
+    def _with_subquery(self, rest: Cost, subquery: Any, node: Plan) -> Cost:
+        once, tests = self.of_subquery(subquery), evaluations(node, self._statistics)
+        if used_rels(subquery.plan) and not self._drives(subquery, node):
+            return rest.plus(during=once * tests)
+        if getattr(subquery, "unplanned", None) is None or self._drives(subquery, node):
+            return rest.plus(before=once)
+        return rest.plus(during=min(once, tests * INDEX_PROBE))  # `subquery_probes` has yet to choose.
+
+    def _drives(self, subquery: Expr, node: Plan) -> bool:
+        if not isinstance(node, Scan):
+            return False
+        path = None if node.access else access_paths.best_path(node, self._statistics)
+        return subquery in subqueries(replace(node, filters=(), access=path.access if path else node.access))
 
     def of_subquery(self, subquery: Any) -> float:
         """The cost of one run of a subquery expression. EXISTS stops at the first row."""

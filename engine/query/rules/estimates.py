@@ -188,6 +188,9 @@ def _column_values(plan: Plan, at: int, statistics: Statistics) -> float:
                 if column is None:
                     return 1.0
                 plan, at = inputs[column.rel], column.index
+            case p.Window():  # A rank has about as many values as a partition has rows.
+                partitions = _groups(plan.calls[at].spec.partition, plan.child, statistics)
+                return estimate(plan, statistics) / max(1.0, partitions)
             case _:
                 return estimate(plan, statistics)
 

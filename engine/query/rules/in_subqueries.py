@@ -1,11 +1,17 @@
-"""Rewrites a correlated filter ``x IN (SELECT y ...)`` to ``EXISTS (SELECT ... AND y = x)``, to allow lookups."""
+"""Rewrites a correlated filter ``x IN (SELECT y ...)`` to ``EXISTS (SELECT ... AND y = x)``, to allow lookups.
+
+NOT IN becomes NOT EXISTS only if neither side can be NULL.
+"""
 
 from __future__ import annotations
 
-from exdbsql.engine.query.ir.expressions import Compare, Exists, Expr, InSubquery, conjuncts
-from exdbsql.engine.query.ir.plan import Aggregate, Filter, Plan, Project, used_rels
-from exdbsql.engine.query.ir.volatility import differs_per_call
+from dataclasses import replace
+
+from exdbsql.engine.query.ir.expressions import Compare, Exists, Expr, InSubquery, Not
+from exdbsql.engine.query.ir.plan import Aggregate, Distinct, Filter, Plan, Project, used_rels
+from exdbsql.engine.query.ir.volatility import may_move, needs_guard
 from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.correlation import map_tests
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 
@@ -13,25 +19,22 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Rewrite the conditions of every filter."""
 
     def change(node: Plan) -> Plan:
-        if not isinstance(node, Filter):
+        if not isinstance(node, Filter) or (conditions := map_tests(node.conditions, _as_exists)) is node.conditions:
             return node
-        parts = [p for c in node.conditions for p in conjuncts(c)]
-        return Filter(node.child, tuple(_as_exists(p) for p in parts))
+        return replace(node, conditions=conditions)
 
     changed: Plan = map_plans(plan, change)
     return changed
 
 
-def _as_exists(condition: Expr) -> Expr:
-    if not isinstance(condition, InSubquery) or not used_rels(condition.plan):
-        return condition
-    if differs_per_call(condition.args):  # it would run for each inner row
-        return condition
-    inner = condition.plan
-    if not isinstance(inner, Project) or isinstance(inner.child, Aggregate):
-        return condition
-    equal = tuple(
-        Compare(BOOLEAN, a.nullable or e.nullable, "==", e, a)
-        for a, e in zip(condition.args, inner.exprs, strict=False)
-    )
-    return Exists(BOOLEAN, False, Project(Filter(inner.child, equal), inner.exprs, inner.columns, inner.visible))
+def _as_exists(test: Expr) -> Expr:
+    if isinstance(test, Not) and not test.arg.nullable and (negated := _as_exists(test.arg)) is not test.arg:
+        return replace(test, arg=negated)
+    if not isinstance(test, InSubquery) or not used_rels(test.plan) or not may_move(test):
+        return test
+    query = test.plan.child if isinstance(test.plan, Distinct) and test.plan.on is None else test.plan
+    if not isinstance(query, Project) or isinstance(query.child, Aggregate) or needs_guard(query.exprs):
+        return test
+    pairs = zip(test.args, query.exprs, strict=False)
+    equal = tuple(Compare(BOOLEAN, arg.nullable or key.nullable, "==", key, arg) for arg, key in pairs)
+    return Exists(BOOLEAN, False, replace(query, child=Filter(query.child, equal)))

@@ -164,8 +164,3 @@ def _take_costly_filters(relation: Relation) -> list[Expr]:
 def _subqueries(condition: Expr) -> tuple[Plan, ...]:
     kinds = (Exists, InSubquery, Quantified, ScalarSubquery)
     return tuple(item.plan for item in walk(condition) if isinstance(item, kinds))
-
-
-def is_costly(condition: Expr) -> bool:
-    """Whether a condition runs a subquery for each row."""
-    return bool(used_rels(_subqueries(condition)))

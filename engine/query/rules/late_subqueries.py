@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from itertools import count
 
-from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.expressions import Column, Expr, HasMatch, InSubquery
 from exdbsql.engine.query.ir.plan import (
     Derived,
     Limit,
@@ -49,7 +49,7 @@ def _unused_rels(plan: Plan) -> Iterator[int]:
 
 
 def _can_wait(expr: Expr, own: frozenset[int]) -> bool:
-    plans = [item for item in walk(expr) if isinstance(item, Plan)]
+    plans = [item for item in walk(expr) if isinstance(item, (Plan, HasMatch, InSubquery))]
     return any(used_rels(plan) & own for plan in plans) and not locks_rows(expr) and not is_volatile(expr)
 
 

@@ -17,6 +17,7 @@ from exdbsql.engine.query.ir.expressions import (
     Compare,
     Const,
     Expr,
+    HasMatch,
     InArray,
     InList,
     InSubquery,
@@ -49,7 +50,7 @@ def rejects_nulls(condition: Expr, rels: AbstractSet[int]) -> bool:
             return _is_strict(arg, rels)
         case InArray(arg=arg) | Quantified(every=False, arg=arg):  # They are false, not NULL, for an empty set.
             return _is_strict(arg, rels)
-        case InSubquery(args=args) | Call(name="== ANY", args=args):
+        case InSubquery(args=args) | HasMatch(args=args) | Call(name="== ANY", args=args):
             return any(_is_strict(arg, rels) for arg in args)
     return _is_strict(condition, rels)
 

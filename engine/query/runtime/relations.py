@@ -72,6 +72,23 @@ class ValueSet:
         return None if self.has_null else False
 
 
+class RowSet:
+    """The rows of an IN subquery of several columns. `values` has those without a NULL."""
+
+    __slots__ = ("_partial", "values")
+
+    def __init__(self, rows: Iterable[tuple[Any, ...]]) -> None:
+        self.values = set(yielding(rows))
+        self._partial = [row for row in yielding(self.values) if None in row]
+        self.values.difference_update(self._partial)
+
+    def contains(self, row: tuple[Any, ...]) -> bool | None:
+        """``row IN set``."""
+        if None in row and row_in(row, self.values) is None:
+            return None
+        return row in self.values or (bool(self._partial) and row_in(row, self._partial))
+
+
 def array_values(array: Array | None) -> ValueSet:
     """The values that ``= ANY (array)`` compares with; with a NULL array nothing is known."""
     return ValueSet(((None,),) if array is None else [(value,) for value in array.flat()])
@@ -223,6 +240,7 @@ NAMES: Final[dict[str, object]] = {
             scalar_row,
             row_in,
             ValueSet,
+            RowSet,
             array_values,
             tried,
             quantified,

@@ -1,0 +1,112 @@
+"""Separates a subquery from the conditions that tie it to outer rows. The rules for semi-joins share this analysis."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from collections.abc import Set as AbstractSet
+from dataclasses import replace
+from itertools import islice
+from operator import is_
+from typing import Final, NamedTuple
+
+from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, Logical, conjuncts
+from exdbsql.engine.query.ir.plan import (
+    Filter,
+    Join,
+    OutputColumn,
+    Plan,
+    Project,
+    Scan,
+    holds_plan,
+    provided_rels,
+    used_rels,
+    walk,
+)
+from exdbsql.engine.query.ir.volatility import may_move, rejects_values
+from exdbsql.schema.base.recursion import recursive
+
+_MOST_QUERIES: Final = 8
+
+
+class Keys(NamedTuple):
+    """An outer row has a match only if `query` has a row that equals `args`. With `is_exact`, that suffices."""
+
+    args: tuple[Expr, ...]
+    query: Project
+    is_exact: bool
+
+
+def may_replan(query: Plan) -> bool:
+    """Whether a subquery may run once or for each row. Planning both forms doubles the work at each nesting level."""
+    queries = (node for node in walk(query) if type(node) is Project)
+    return not any(islice(queries, _MOST_QUERIES, None)) and may_move(query)
+
+
+def keys_of(query: Plan, outer: AbstractSet[int]) -> Keys | None:
+    """The equalities between the subquery of an EXISTS and the relations `outer`, on which the result does not depend.
+
+    None if there are none, or if the subquery might fail for a row that they exclude.
+    """
+    if not isinstance(query, Project) or not may_replan(query):
+        return None
+    taken: list[Expr] = []
+    stream, own = _without(query.child, outer, taken), provided_rels(query.child)
+    pairs = [pair for condition in taken if (pair := _sides(condition, outer, own))]
+    if not pairs or used_rels(stream) & outer or any(map(_needs_correlation, walk((stream, *pairs)))):
+        return None
+    args, keys = zip(*pairs, strict=True)
+    columns = tuple(OutputColumn("key", key.type, key.nullable) for key in keys)
+    return Keys(args, Project(stream, keys, columns, len(keys)), len(pairs) == len(taken))
+
+
+def _needs_correlation(node: object) -> bool:
+    """A series can be too long to be read beyond the first match."""
+    return type(node) is Call and (node.name == "generate_series" or (rejects_values(node) and bool(used_rels(node))))
+
+
+@recursive
+def _without(stream: Plan, outer: AbstractSet[int], taken: list[Expr]) -> Plan:
+    """Move the conditions on `outer` that all rows of a stream meet to `taken`."""
+
+    def local(conditions: tuple[Expr, ...]) -> tuple[Expr, ...]:
+        kept: list[Expr] = []
+        for part in (part for condition in conditions for part in conjuncts(condition)):
+            (taken if used_rels(part) & outer else kept).append(part)
+        return tuple(kept)
+
+    match stream:
+        case Scan():
+            return replace(stream, filters=local(stream.filters))
+        case Filter():
+            child, conditions = _without(stream.child, outer, taken), local(stream.conditions)
+            return replace(stream, child=child, conditions=conditions) if conditions else child
+        case Join(kind="inner"):
+            left, right = _without(stream.left, outer, taken), _without(stream.right, outer, taken)
+            return replace(stream, left=left, right=right, conditions=local(stream.conditions))
+        case Join(kind="left"):
+            return replace(stream, left=_without(stream.left, outer, taken))
+    return stream
+
+
+def _sides(condition: Expr, outer: AbstractSet[int], own: AbstractSet[int]) -> tuple[Expr, Expr] | None:
+    if isinstance(condition, Compare) and condition.op == "==" and not holds_plan(condition):
+        for arg, key in ((condition.left, condition.right), (condition.right, condition.left)):
+            if used_rels(arg) <= outer and (rels := used_rels(key)) and rels <= own:
+                return arg, key
+    return None
+
+
+@recursive
+def map_tests(conditions: tuple[Expr, ...], change: Callable[[Expr], Expr]) -> tuple[Expr, ...]:
+    """Apply `change` below the ANDs and ORs of a filter, where NULL has the effect of FALSE."""
+
+    def changed(condition: Expr) -> Expr:
+        if not holds_plan(condition):
+            return condition
+        if not isinstance(condition, Logical):
+            return change(condition)
+        args = map_tests(condition.args, change)
+        return condition if args is condition.args else replace(condition, args=args, nullable=True)
+
+    new = tuple(map(changed, conditions))
+    return conditions if all(map(is_, conditions, new)) else new
