@@ -18,7 +18,7 @@ from sys import maxsize
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.mvcc.entries import ColumnEntries, keys_of_bucket, keys_of_buckets
+from exdbsql.engine.mvcc.entries import ColumnEntries, count_keys, keys_of_bucket, keys_of_buckets
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.keys import KeyOrder, KeyPart, has_null, value_reader
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES
@@ -42,6 +42,8 @@ OUTSIDE: Final = Outside()
 
 ALL_GROUPS: Final = object()
 """Replaces the prefix of a group in a read that is not confined to one."""
+
+_SAMPLED: Final = 256
 
 Moves = tuple[list[Key], list[Row], list[Row]]
 """Keys, their old rows and their new rows."""
@@ -259,6 +261,16 @@ class Index:
     def _has_duplicates(self) -> bool:
         """Whether a bucket may have several keys."""
         return not self.is_primary and len(self._buckets) < len(self.store._rows)
+
+    def estimate_rows(self) -> int:
+        """Estimate how many rows have an entry. It is exact for an ordered index with few values."""
+        if self.is_inverted or self in self.store.exclusions:
+            rows = self.store.sample(_SAMPLED)
+            return self.store.count() * sum(self.value_of(row) is not OUTSIDE for row in rows) // max(len(rows), 1)
+        buckets = self._entries.bucket_batch(None, None, False, _SAMPLED)[0]
+        nulls = [self._buckets.get(None)] if self.width == 1 and None in self._buckets else []
+        others = count_keys(buckets) * (len(self._buckets) - len(nulls)) // max(len(buckets), 1)
+        return min(count_keys(nulls) + others, self.store.count())
 
     def size(self) -> int:
         """Estimate the bytes of the entries."""

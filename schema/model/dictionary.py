@@ -86,6 +86,7 @@ class Dictionary:
         triggers: by table or view, in the order of their names.
         extensions: the installed ones of all databases, by name.
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
+        shared_cache: one dict for a dictionary and all that derive from it. Its values must suit any of them.
     """
 
     tables: PersistentMap[str, Table] = field(default_factory=PersistentMap)
@@ -104,6 +105,7 @@ class Dictionary:
     triggers: PersistentMap[str, tuple[Trigger, ...]] = field(default_factory=PersistentMap)
     extensions: PersistentMap[str, Extension] = field(default_factory=PersistentMap)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
+    shared_cache: dict[str, Any] = field(default_factory=dict, compare=False, repr=False, kw_only=True)
     # A copy inherits the lookups of its original, and brings them up to date when it first uses them.
     _structure: Lookup = field(default=Lookup(structural_terms), compare=False, repr=False)
     _references: Lookup = field(default=Lookup(textual_terms), compare=False, repr=False)

@@ -1,9 +1,5 @@
 """The work of a statement does not depend on the number of other objects. Work is counted in lines of Python."""
 
-import gc
-import sys
-from collections import Counter
-
 import pytest
 
 from exdbsql.api import load_dictionary
@@ -11,6 +7,7 @@ from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.replication.replicator import Replication
 from tests.exdbsql.conftest import ModelLog, ModelNode
+from tests.executed_lines import lines_of
 
 FEW, MANY = 40, 240
 STATEMENTS = [
@@ -66,26 +63,6 @@ def schema(tables):
 @pytest.fixture(scope="module")
 def dictionaries():
     return [load_dictionary(";".join(schema(tables))) for tables in (FEW, MANY)]
-
-
-def lines_of(con, *statements):
-    """The executed lines by function. How many a persistent map compares depends on the hash codes."""
-    lines = Counter()
-
-    def count(frame, event, _):
-        lines[frame.f_code.co_qualname] += "changed_keys" not in frame.f_code.co_qualname
-        return count
-
-    gc.disable()
-    former = sys.gettrace()
-    sys.settrace(count)
-    try:
-        for statement in statements:
-            con.execute(statement)
-    finally:
-        sys.settrace(former)
-        gc.enable()
-    return lines
 
 
 def costs(dictionary, nodes, in_transaction):

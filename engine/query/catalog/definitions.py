@@ -68,13 +68,13 @@ def index_part_sql(source: CatalogSource, index: IndexDef, part: IndexColumn, pr
     """A key column or expression, without its direction."""
     if part.expression is None:
         return quote_name(part.name)
-    text = source.expression_sql(part.expression, source.tables[index.table], pretty)
+    text = source.expression_sql(part.expression, source.dictionary.tables[index.table], pretty)
     return text if called_name(part.expression) and _CALL.fullmatch(text) else f"({text})"
 
 
 def operator_class_sql(source: CatalogSource, index: IndexDef, part: IndexColumn) -> str:
     """The operator class of a key part after a space. It is omitted if it is the default."""
-    name, table = part.operator_class, source.tables[index.table]
+    name, table = part.operator_class, source.dictionary.tables[index.table]
     if name is None:
         return ""
     kind = table.column(part.name).type if part.expression is None else source.expression_type(part.expression, table)
@@ -106,7 +106,7 @@ def index_sql(source: CatalogSource, index: IndexDef, pretty: bool = False) -> s
     if index.options:
         text += f" WITH {options_sql(index.options)}"
     if index.where is not None:
-        text += f" WHERE {source.expression_sql(index.where, source.tables[index.table], pretty)}"
+        text += f" WHERE {source.expression_sql(index.where, source.dictionary.tables[index.table], pretty)}"
     return text
 
 

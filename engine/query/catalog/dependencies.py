@@ -54,7 +54,7 @@ def _of_relations(source: CatalogSource) -> _Edges:
         elif name in source.dictionary.indexes:
             yield _relation(name), _relation(index.table), "a"
     for name, sequence in source.sequences.items():
-        if sequence.owned_by is not None and (table := source.tables[sequence.owned_by[0]]).has_column(
+        if sequence.owned_by is not None and (table := source.dictionary.tables[sequence.owned_by[0]]).has_column(
             sequence.owned_by[1]
         ):
             at = table.column_index(sequence.owned_by[1])
@@ -104,7 +104,7 @@ def _of_queries(source: CatalogSource) -> _Edges:
             used = source.used_columns(query, read)
             for column in used or [0]:
                 yield rule, _relation(read, column), "n"
-            table = source.tables.get(read)
+            table = source.dictionary.tables.get(read)
             if table is not None and table.primary_key is not None and source.needs_primary_key(query, table):
                 yield rule, _address("pg_constraint", oids.constraint_oid(read, table.primary_key.name)), "n"
 
@@ -142,8 +142,9 @@ def _of_texts(source: CatalogSource) -> _Edges:
     known = source.dictionary
     stored_names = Names(known, STORED_PATH)
     for part in ("tables", "views", "indexes", "types", "routines", "triggers") if known.routines else ():
-        for name, value in sorted(getattr(known, part).items()):
-            for text in texts_of(part, value) if source.names.in_database(name) else ():
+        created = {name: index for name, index in sorted(source.indexes.items()) if name in known.indexes}
+        for value in (created if part == "indexes" else source.listed(getattr(known, part))).values():
+            for text in texts_of(part, value):
                 own = _holder(text)
                 yield from _calls(own, chain(*called(known, text, known.routines).values()))
                 for reference in code_references(text.text) if part in ("routines", "triggers") else ():
@@ -206,10 +207,14 @@ def _dependencies(source: CatalogSource) -> Rows:
         _of_routines,
         _of_triggers,
         _of_texts,
-        _of_extensions,
     ):
         for dependent, referenced, kind in dict.fromkeys(edges(source)):
             yield *dependent, *referenced, kind
+    yield from source.whole.once(_extension_rows)
+
+
+def _extension_rows(source: CatalogSource) -> Rows:
+    return [(*dependent, *referenced, kind) for dependent, referenced, kind in dict.fromkeys(_of_extensions(source))]
 
 
 RELATIONS: Final = {

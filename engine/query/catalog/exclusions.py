@@ -29,7 +29,7 @@ def exclusion_definition(source: CatalogSource, index: IndexDef, pretty: bool) -
         + (" NULLS LAST" if part.descending else " NULLS FIRST") * part.nulls_swapped
         for part in index.columns
     ]
-    where = index.where and source.expression_sql(index.where, source.tables[index.table], pretty)
+    where = index.where and source.expression_sql(index.where, source.dictionary.tables[index.table], pretty)
     assert index.exclusion is not None
     pairs = zip(index.exclusion.operators, _part_types(source, index), strict=True)
     signs = tuple(operator_sql(sign, (kind, kind), source.names) for sign, kind in pairs)
@@ -37,7 +37,7 @@ def exclusion_definition(source: CatalogSource, index: IndexDef, pretty: bool) -
 
 
 def _part_types(source: CatalogSource, index: IndexDef) -> Iterator[SqlType]:
-    table = source.tables[index.table]
+    table = source.dictionary.tables[index.table]
     for part in index.columns:
         yield source.expression_type(part.expression, table) if part.expression else table.column(part.name).type
 

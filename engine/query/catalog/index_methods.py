@@ -7,6 +7,7 @@ from exdbsql.engine.mvcc.built_in_classes import CLASSES
 from exdbsql.engine.mvcc.index_methods import classes_of, find_class
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.directory import Trait
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.model.table import PATTERN_CLASSES, IndexColumn, IndexDef
@@ -69,7 +70,8 @@ def _classes(source: CatalogSource) -> Iterator[ListedClass]:
 
 def _folders_with_classes(source: CatalogSource) -> list[Manifest | None]:
     """An index can name a class without its extension. The class then appears in pg_catalog."""
-    named = {part.operator_class for index in source.indexes.values() for part in index.columns}
+    indexes = source.about(Trait.CLASSED).indexes
+    named = {part.operator_class for index in indexes.values() for part in index.columns}
     return [None, *(one for one in manifests() if one in source.folders or not named.isdisjoint(one.operator_classes))]
 
 

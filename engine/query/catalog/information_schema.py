@@ -60,8 +60,8 @@ def _rare_details(source: CatalogSource, collation: str | None) -> tuple[Any, ..
 
 
 def _columns(source: CatalogSource) -> Rows:
-    owned = {sequence.owned_by: sequence for sequence in source.sequences.values()}
     for name in _relations(source):
+        owned = {sequence.owned_by: sequence for sequence in source.dictionary.sequences_of(name)}
         table = source.tables.get(name)
         for position, column in enumerate(source.columns(name), 1):
             text = column_expression(column)
@@ -151,7 +151,7 @@ def _views(source: CatalogSource) -> Rows:
 
 def _sequences(source: CatalogSource) -> Rows:
     for name, s in source.sequences.items():
-        if s.owned_by and source.tables[s.owned_by[0]].column(s.owned_by[1]).identity:
+        if s.owned_by and source.dictionary.tables[s.owned_by[0]].column(s.owned_by[1]).identity:
             continue
         yield (
             *source.full_name(name),

@@ -26,7 +26,7 @@ from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.references import is_oid_text
 from exdbsql.schema.model.search_path import missing_schema, split_identifiers
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import names_folder_type, parse_declared_type, unreserved_folder
 from exdbsql.schema.values.array import Array
@@ -59,7 +59,7 @@ class Lookups:
             return self._source.namespaces[parts[-1]]
         if parts[-1] in oids.CATALOGS and parts[:-1] in ((), ("pg_catalog",)):
             return oids.CATALOGS[parts[-1]]
-        if (oid := oids.class_oid(self._names.relation(parts))) not in self._source.relations:
+        if not self.relation(oid := oids.class_oid(self._names.relation(parts))):
             raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return oid
 
@@ -75,6 +75,7 @@ class Lookups:
         *schema, name = split_identifiers(text)
         if text.strip().lower() == "char":  # Without quotes, this keyword means character(1).
             return None
+        known = self._source.dictionary
         for own, is_array in ((name, False), (name[1:], True))[: 1 + name.startswith("_")]:
             pair = None
             is_registered = schema in ([], ["pg_catalog"])
@@ -83,9 +84,9 @@ class Lookups:
             if is_registered and (built_in := TYPES.by_short_name.get(own)) is not None:
                 pair = built_in.oid, built_in.array_oid
             elif schema != ["pg_catalog"] and "(" not in text.rpartition('"')[2]:
-                if (stored := self._names.type((*schema, own))) in self._source.types:
+                if (stored := self._names.type((*schema, own))) in known.types:
                     pair = oids.user_type_oids(stored)
-                elif (stored := self._names.relation((*schema, own))) in {**self._source.tables, **self._source.views}:
+                elif (stored := self._names.relation((*schema, own))) in known.tables or stored in known.views:
                     pair = oids.row_type_oids(stored)
             if pair is not None:
                 return (pair[1], 0) if is_array else pair
@@ -123,51 +124,41 @@ class Lookups:
         if kind in ("regproc", "regprocedure"):
             show = self._procedures.short_name if kind == "regproc" else self._procedures.signature
             return self._of_routine(oid, show) or str(oid or "-")
+        if kind == "regtype":
+            return types.type_name(self._source, oid) or str(oid or "-")
+        if kind == "regclass" and (stored := self.relation(oid)):
+            return self._names.shown(stored)
         if kind not in self._shown:
             self._shown[kind] = self._all_names(kind)
         return self._shown[kind].get(oid) or str(oid or "-")
 
     def _all_names(self, kind: str) -> Mapping[int, str]:
-        if kind == "regtype":
-            return self._type_names
         if kind == "regrole":
             return {role.id: quote_name(name) for name, role in self._source.access.roles.items()}
         if kind == "regnamespace":
             return {oid: quote_name(name) for name, oid in self._source.namespaces.items()}
-        own = {oid: self._names.shown(name) for oid, name in self._source.relations.items()}
-        return own | {oid: name for name, oid in oids.CATALOGS.items()}
-
-    @cached_property
-    def _type_names(self) -> dict[int, str]:
-        return types.type_names(self._source)
-
-    @cached_property
-    def _constraints(self) -> dict[int, tuple[Table, definitions.Constraint]]:
-        found = *definitions.constraints(self._source), *definitions.domain_constraints(self._source)
-        return {oid: (table, one) for oid, table, one in found}
-
-    @cached_property
-    def _descriptions(self) -> dict[tuple[int, str, int], str]:
-        return descriptions(self._source)
+        return {oid: name for name, oid in oids.CATALOGS.items()}
 
     @cached_property
     def _procedures(self) -> Procedures:
         return Procedures(self._source)
 
-    @cached_property
-    def _triggers(self) -> dict[int, triggers.ListedTrigger]:
-        return {one.oid: one for one in triggers.all_triggers(self._source, self._procedures)}
-
     def _of_routine(self, oid: int, describe: Callable[[Procedure], _T]) -> _T | None:
-        found = self._procedures.by_oid.get(oid)
+        found = self._procedures.find(oid)
         return None if found is None else describe(found)
 
-    def _relation(self, relation: int | str) -> str:
-        return self._source.relations.get(self.oid("regclass", relation) if isinstance(relation, str) else relation, "")
+    def relation(self, relation: int | str) -> str:
+        """The stored name of the relation with an OID or a name. It is empty for an unknown OID."""
+        oid = self.oid("regclass", relation) if isinstance(relation, str) else relation
+        return self._source.about(oid).relations.get(oid, "")
+
+    def _index(self, relation: int | str) -> IndexDef | None:
+        name = self.relation(relation)
+        return self._source.about(oids.class_oid(name)).indexes.get(name)
 
     def format_type(self, oid: int | None, modifier: int | None) -> str | None:
         """A type as DDL writes it."""
-        return types.format_type(self._type_names, oid, modifier)
+        return types.format_type(self._source, oid, modifier)
 
     def oidvectortypes(self, type_oids: Array) -> str:
         """The names of types, separated by commas."""
@@ -175,11 +166,11 @@ class Lookups:
 
     def pg_get_expr(self, text: str, relation: int, pretty: bool = False) -> str:
         """An expression from a catalog column."""
-        return self._source.expression_sql(text, self._source.tables.get(self._relation(relation)), pretty)
+        return self._source.expression_sql(text, self._source.dictionary.tables.get(self.relation(relation)), pretty)
 
     def pg_get_indexdef(self, oid: int, column: int = 0, pretty: bool = False) -> str | None:
         """The definition of an index or of one of its columns."""
-        index = self._source.indexes.get(self._relation(oid))
+        index = self._index(oid)
         if index is None:
             return None
         if not column:
@@ -190,20 +181,21 @@ class Lookups:
 
     def pg_get_constraintdef(self, oid: int, pretty: bool = False) -> str | None:
         """The definition of a constraint."""
-        found = self._constraints.get(oid)
+        source = self._source.about(oid)
+        found = source.once(_constraints).get(oid)
         if found is not None:
             return definitions.constraint_sql(self._source, *found, pretty)
-        for own, index, _ in exclusions(self._source):
+        for own, index, _ in exclusions(source):
             if own == oid:
                 return exclusion_definition(self._source, index, pretty)
-        for one in self._source.triggers:
+        for one in source.triggers:
             if one.is_constraint and oid == oids.constraint_oid(one.relation, one.name):
                 return "TRIGGER" + " DEFERRABLE" * one.is_deferrable + " INITIALLY DEFERRED" * one.is_initially_deferred
         return None
 
     def pg_get_triggerdef(self, oid: int, pretty: bool = False) -> str | None:
         """The definition of a trigger."""
-        found = self._triggers.get(oid)
+        found = self._source.about(oid).once(_triggers).get(oid)
         return None if found is None else triggers.trigger_sql(self._source, self._procedures, found, pretty)
 
     def pg_get_functiondef(self, oid: int) -> str | None:
@@ -237,12 +229,12 @@ class Lookups:
 
     def routine(self, routine: int | str) -> Procedure | None:
         """The routine with an OID or a signature."""
-        return self._procedures.by_oid.get(self.oid("regprocedure", routine) if isinstance(routine, str) else routine)
+        return self._procedures.find(self.oid("regprocedure", routine) if isinstance(routine, str) else routine)
 
     def pg_get_viewdef(self, view: int | str, pretty: int = False) -> str | None:
         """The query of a view, on one line."""
-        name = self._relation(view)
-        return self._source.query_sql(name) if name in self._source.queries else None
+        name = self.relation(view)
+        return self._source.query_sql(name) if name in self._source.only([name]).queries else None
 
     def pg_describe_object(self, catalog: int, oid: int, part: int) -> str | None:
         """The kind and name of an object. Only the kinds that an extension has are supported, and they have no parts."""
@@ -250,7 +242,7 @@ class Lookups:
         if name == "pg_proc":
             return self._of_routine(oid, lambda one: f"function {self._procedures.signature(one)}")
         if name == "pg_type":
-            return f"type {self._type_names[oid]}" if oid in self._type_names else None
+            return (shown := types.type_name(self._source, oid)) and f"type {shown}"
         if name not in self._shown:
             self._shown[name] = descriptions_in(self._source, name, partial(self.name, "regtype"))
         return self._shown[name].get(oid)
@@ -260,35 +252,42 @@ class Lookups:
         catalogs = (
             [catalog] if catalog else ["pg_class", "pg_type", "pg_constraint", "pg_namespace", "pg_proc", "pg_trigger"]
         )
-        return next(filter(None, (self._descriptions.get((oid, one, 0)) for one in catalogs)), None)
+        found = self._source.about(oid).once(descriptions)
+        return next(filter(None, (found.get((oid, one, 0)) for one in catalogs)), None)
 
     shobj_description = obj_description
 
     def col_description(self, relation: int, number: int) -> str | None:
         """The comment on a column."""
-        return self._descriptions.get((relation, "pg_class", number))
+        return self._source.about(relation).once(descriptions).get((relation, "pg_class", number))
 
     def pg_get_serial_sequence(self, table: str, column: str) -> str | None:
         """The sequence that a column owns."""
-        owner = self._relation(table), column
+        owner = self.relation(table), column
         return next(
-            (self._names.qualified(s.name) for s in self._source.sequences.values() if s.owned_by == owner), None
+            (
+                self._names.qualified(s.name)
+                for s in self._source.dictionary.sequences_of(owner[0])
+                if s.owned_by == owner
+            ),
+            None,
         )
 
     def pg_table_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a relation."""
-        if name := self._relation(oid):
+        if name := self.relation(oid):
             return self._names.is_visible(name)
         return oid in oids.CATALOGS.values() or None
 
     def pg_type_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a type."""
-        own = (self._names.is_visible(name) for name in self._source.types if oid in oids.user_type_oids(name))
-        relations = (*self._source.tables, *self._source.views)
+        source = self._source.about(oid)
+        own = (self._names.is_visible(name) for name in source.types if oid in oids.user_type_oids(name))
+        relations = (*source.tables, *source.views)
         of_rows = (self._names.is_visible(name) for name in relations if oid in oids.row_type_oids(name))
         registered = (
             folder is None or not self._names.qualifier(folder, t.name)
-            for t, folder in self._source.registered_types.items()
+            for t, folder in source.registered_types.items()
             if oid and oid in (t.oid, t.array_oid)
         )
         return next(chain(own, of_rows, registered), None)
@@ -299,12 +298,12 @@ class Lookups:
 
     def pg_index_column_has_property(self, index: int | str, number: int, name: str) -> bool | None:
         """A property of an index column, such as ``desc``."""
-        found = self._source.indexes.get(self._relation(index))
+        found = self._index(index)
         return None if found is None else index_properties.of_column(found, number, name.lower())
 
     def pg_index_has_property(self, index: int | str, name: str) -> bool | None:
         """A property of an index, such as ``backward_scan``."""
-        return index_properties.OF_INDEX.get(name.lower()) if self._relation(index) in self._source.indexes else None
+        return index_properties.OF_INDEX.get(name.lower()) if self._index(index) else None
 
     def pg_indexam_has_property(self, method: int, name: str) -> bool | None:
         """A property of an index method, such as ``can_order``."""
@@ -312,10 +311,10 @@ class Lookups:
 
     def pg_table_size(self, transaction: Any, relation: int | str) -> int | None:
         """The estimated memory of a table's rows or of an index on this node, in bytes."""
-        name = self._relation(relation)
-        if name in self._source.indexes:
-            return sizes.index_bytes(transaction, self._source.indexes[name].table, name)
-        if name in self._source.tables:
+        name = self.relation(relation)
+        if (index := self._index(relation)) is not None:
+            return sizes.index_bytes(transaction, index.table, name)
+        if name in self._source.dictionary.tables:
             return sizes.table_bytes(transaction, name)
         oid = self.oid("regclass", relation) if isinstance(relation, str) else relation
         return 0 if name or oid in oids.CATALOGS.values() else None
@@ -329,8 +328,8 @@ class Lookups:
 
     def pg_indexes_size(self, transaction: Any, relation: int | str) -> int | None:
         """The estimated memory of a table's indexes."""
-        name = self._relation(relation)
-        return sizes.index_bytes(transaction, name) if name in self._source.tables else 0 if name else None
+        name = self.relation(relation)
+        return sizes.index_bytes(transaction, name) if name in self._source.dictionary.tables else 0 if name else None
 
     def pg_total_relation_size(self, transaction: Any, relation: int | str) -> int | None:
         """The estimated memory of a table with its indexes."""
@@ -352,6 +351,15 @@ class Lookups:
     def acldefault(self, kind: str, owner: int) -> Array:
         """The built-in privileges on a kind of object."""
         return roles.default_acl(self._source.access, kind, owner)
+
+
+def _constraints(source: CatalogSource) -> dict[int, tuple[Table, definitions.Constraint]]:
+    found = *definitions.constraints(source), *definitions.domain_constraints(source)
+    return {oid: (table, one) for oid, table, one in found}
+
+
+def _triggers(source: CatalogSource) -> dict[int, triggers.ListedTrigger]:
+    return {one.oid: one for one in triggers.all_triggers(source, Procedures(source))}
 
 
 def elementwise(function: Callable[[Any], Any], value: Any) -> Any:

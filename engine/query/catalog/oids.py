@@ -64,6 +64,11 @@ def trigger_oid(relation: str, name: str) -> int:
     return oid_of("trigger", f"{relation}\0{name}")
 
 
+def key_trigger_oids(constraint: int) -> list[int]:
+    """The OIDs of a foreign key's internal triggers: the actions of the parent, then the checks of the child."""
+    return [oid_of("key trigger", f"{constraint}.{one}") for one in ("a.DELETE", "a.UPDATE", "c.INSERT", "c.UPDATE")]
+
+
 def extension_oid(name: str) -> int:
     """The OID of an extension, given its own name."""
     return oid_of("extension", name)

@@ -1,6 +1,5 @@
 """Describes built-in and user-defined routines in one form, and prints them as ``pg_get_functiondef`` does."""
 
-from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from operator import eq
@@ -8,7 +7,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource
-from exdbsql.engine.query.catalog.types import type_names
+from exdbsql.engine.query.catalog.types import type_name
 from exdbsql.engine.query.functions.registry import RoutineKind, Signature
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name, quote_text
@@ -66,40 +65,45 @@ def _built_in(schema: str, oid: int, one: Signature) -> Procedure:
 
 
 class Procedures:
-    """The routines of one database under one search path.
-
-    Attributes:
-        own: the user-defined ones.
-    """
+    """The routines of one database under one search path."""
 
     def __init__(self, source: CatalogSource) -> None:
         self._source = source
-        self.own = [
+
+    @cached_property
+    def own(self) -> list[Procedure]:
+        """The user-defined routines that the source lists."""
+        source = self._source
+        return [
             Procedure(oids.routine_oid(one), source.schema(one.name), bare_name(one.name), one.kind[0], one, one.key)
             for one in source.routines
         ]
 
     @cached_property
     def by_oid(self) -> dict[int, Procedure]:
-        """All routines, the built-in ones first."""
+        """All routines that the source lists, the built-in ones first."""
+        is_whole, key = self._source.scope is None, self._source.key
         found = {
             oid: _built_in(schema, oid, one)
-            for schema, entries in self._source.entries
+            for schema, entries in (self._source.whole.entries if is_whole or key else ())
             for oid, one in entries.signatures.items()
-            if one.kind is not RoutineKind.OPERATOR
+            if (is_whole or key in (oid, one.name)) and one.kind is not RoutineKind.OPERATOR
         }
         return found | {one.oid: one for one in self.own}
 
     @cached_property
     def _by_name(self) -> dict[str, list[Procedure]]:
-        found = defaultdict(list)
+        found: dict[str, list[Procedure]] = {}
         for one in self.by_oid.values():
-            found[one.name].append(one)
+            found.setdefault(one.name, []).append(one)
         return found
 
-    @cached_property
-    def _type_names(self) -> dict[int, str]:
-        return type_names(self._source)
+    def find(self, oid: int) -> Procedure | None:
+        """The routine with an OID."""
+        return self._source.about(oid).once(Procedures).by_oid.get(oid)
+
+    def _overloads(self, name: str) -> list[Procedure]:
+        return self._source.about(name).once(Procedures)._by_name.get(name, [])
 
     def type_oid(self, one: Procedure, text: str) -> int:
         """The OID of a type in a routine's definition."""
@@ -115,7 +119,7 @@ class Procedures:
         schemas = parts[-2:-1] or (path if "pg_catalog" in path else ("pg_catalog", *path))
         found: dict[tuple[int, ...], Procedure] = {}
         for schema in schemas:
-            for one in self._by_name.get(parts[-1], ()):
+            for one in self._overloads(parts[-1]):
                 if one.schema == schema:
                     found.setdefault(tuple(self.input_oids(one)), one)
         return list(found.values())
@@ -131,7 +135,7 @@ class Procedures:
 
     def _closest(self, stored: str, types: list[int]) -> Procedure | None:
         """The overload that shares the most input types with a call."""
-        named = [one for one in self._by_name[bare_name(stored)] if len(one.routine.inputs) == len(types)]
+        named = [one for one in self._overloads(bare_name(stored)) if len(one.routine.inputs) == len(types)]
         own = [one for one in named if one.key is not None and one.routine.name == stored]
         candidates = own or [one for one in named if one.key is None]
         return max(candidates, key=lambda one: sum(map(eq, self.input_oids(one), types)), default=None)
@@ -146,7 +150,7 @@ class Procedures:
 
     def signature(self, one: Procedure) -> str:
         """The text of a ``regprocedure``."""
-        return f"{self.name(one)}({','.join(self._type_names[oid] for oid in self.input_oids(one))})"
+        return f"{self.name(one)}({','.join(self._type_sql(one, argument.type) for argument in one.routine.inputs)})"
 
     @staticmethod
     def _name(one: Procedure, *, qualified: bool) -> str:
@@ -156,7 +160,7 @@ class Procedures:
         return (argument.name and f"{quote_name(argument.name)} ") + self._type_sql(one, argument.type)
 
     def _type_sql(self, one: Procedure, text: str) -> str:
-        return self._type_names[self.type_oid(one, text)]
+        return type_name(self._source, self.type_oid(one, text)) or text
 
     def default_sql(self, argument: Argument) -> str | None:
         """The default of an argument."""

@@ -1,20 +1,20 @@
 """Builds the tables of ``pg_catalog`` that describe relations, columns, indexes and constraints."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog import oids, roles
+from exdbsql.engine.query.catalog import oids, roles, sizes
 from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
 from exdbsql.engine.query.catalog.exclusions import exclusions, operator_oids
 from exdbsql.engine.query.catalog.index_methods import class_of_part
 from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
-from exdbsql.engine.query.catalog.types import type_rows
+from exdbsql.engine.query.catalog.types import type_row
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Check, Column, Identity, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexDef, Table, UniqueKey
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
 
@@ -45,10 +45,14 @@ def _classes(source: CatalogSource) -> Rows:
         key, indexes = ObjectKey("table", name), source.table_indexes[name]
         yield _class_row(source, key, name, "r" if table.query is None else "m", len(table.columns)) | row(
             relhasindex=bool(indexes), relchecks=len(table.checks), relispopulated=table.is_populated,
+            reltuples=partial(sizes.row_count, name, None), relpages=partial(sizes.page_count, name, None),
         )  # fmt: skip
         for index in indexes:
             yield _class_row(source, key, index.name, "i", len(index.columns) + len(index.include)) | row(
-                relam=oids.method_oid(index.method), reloptions=array(map("=".join, index.options)) or None
+                relam=oids.method_oid(index.method),
+                reloptions=array(map("=".join, index.options)) or None,
+                reltuples=partial(sizes.row_count, name, index),
+                relpages=partial(sizes.page_count, name, index),
             )
     for name in source.views:
         options = array(f"{option}=true" for view, option in sorted(source.access.view_options) if view == name)
@@ -56,7 +60,9 @@ def _classes(source: CatalogSource) -> Rows:
             reloptions=options or None
         )
     for name in source.sequences:
-        yield _class_row(source, ObjectKey("sequence", name), name, "S", len(SEQUENCE_COLUMNS))
+        yield _class_row(source, ObjectKey("sequence", name), name, "S", len(SEQUENCE_COLUMNS)) | row(
+            reltuples=1.0, relpages=1
+        )
     for name, made in source.composites.items():
         own = row(reltype=oids.type_oid(made), relfilenode=0, relacl=None)
         yield _class_row(source, ObjectKey("type", name), name, "c", len(made.members)) | own
@@ -69,7 +75,7 @@ def is_required(table: Table | None, column: Column) -> bool:
 
 
 def _index_columns(source: CatalogSource, index: IndexDef) -> list[Column]:
-    table = source.tables[index.table]
+    table = source.dictionary.tables[index.table]
     plain = {c.name: Column(c.name, c.type, domain=c.domain, collation=c.collation) for c in table.columns}
     keys = [
         plain[part.name]
@@ -87,10 +93,9 @@ def _columns(source: CatalogSource, name: str) -> Iterable[Column]:
 
 
 def _attributes(source: CatalogSource) -> Rows:
-    types = {one["oid"]: one for one in type_rows(source)}
     for oid, name in source.relations.items():
         for number, column in enumerate(_columns(source, name), 1):
-            t = types[oids.type_oid(column.domain or column.type)]
+            t = type_row(source, oids.type_oid(column.domain or column.type))
             yield row(
                 attrelid=oid, attname=column.name, atttypid=t["oid"], attstattarget=-1, attlen=t["typlen"],
                 attnum=number, attndims=int(column.type.is_array), attcacheoff=-1,
@@ -113,7 +118,7 @@ def defaults(source: CatalogSource) -> Iterator[tuple[int, int, int, str]]:
 
 def _indexes(source: CatalogSource) -> Rows:
     for name, index in source.indexes.items():
-        table = source.tables[index.table]
+        table = source.dictionary.tables[index.table]
         key = next((key for key in table.unique_keys if key.name == name), None)
         types = [column.type for column in _index_columns(source, index)[: len(index.columns)]]
         yield row(
@@ -163,7 +168,7 @@ def _constraints(source: CatalogSource) -> Rows:
         yield _constraint_row(source, oid, excluding.table, excluding.name) | row(
             contype="x", conrelid=class_oid(excluding.table), conindid=class_oid(excluding.name), connoinherit=True,
             condeferrable=exclusion.deferrable, condeferred=exclusion.initially_deferred,
-            conkey=_numbers(source.tables[excluding.table], excluding.column_names),
+            conkey=_numbers(source.dictionary.tables[excluding.table], excluding.column_names),
             conexclop=array(operator_oids(source, excluding, exclusion)),
         )  # fmt: skip
     for oid, table, one in constraints(source):
@@ -182,9 +187,19 @@ def _constraints(source: CatalogSource) -> Rows:
             contype="f", convalidated=one.is_valid, conindid=0 if index is None else class_oid(index.name),
             confrelid=class_oid(one.parent), confupdtype=_ACTIONS[one.on_update.value],
             confdeltype=_ACTIONS[one.on_delete.value], confmatchtype="f" if one.match_full else "s",
-            confkey=_numbers(source.tables[one.parent], one.parent_columns),
+            confkey=_numbers(source.dictionary.tables[one.parent], one.parent_columns),
             confdelsetcols=_numbers(table, one.on_delete_columns),
         )  # fmt: skip
+
+
+def _comments(source: CatalogSource) -> Mapping[CommentKey, str]:
+    known = source.dictionary
+    if source.scope is None:
+        return known.comments
+    terms = [
+        (word, name) for name in (*sorted(source.scope), *source.indexes) for word in ("name", "schema", "database")
+    ]
+    return {key: known.comments[key] for term in terms for key in known.structure.keys(term, "comments")}
 
 
 def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
@@ -197,7 +212,7 @@ def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
     }
     found |= {(oids.routine_oid(one), "pg_proc", 0): one.comment for one in source.routines if one.comment}
     found |= {(oids.trigger_oid(t.relation, t.name), "pg_trigger", 0): t.comment for t in source.triggers if t.comment}
-    for key, text in source.dictionary.comments.items():
+    for key, text in _comments(source).items():
         if key.kind == "DATABASE":
             found[oids.database_oid(key.name), "pg_database", 0] = text
         elif not source.names.in_database(key.name):

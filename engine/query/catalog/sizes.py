@@ -1,10 +1,60 @@
-"""Estimates the memory of tables and indexes on this node, with the constants of the memory limit."""
+"""Estimates the rows and the memory of tables and indexes on this node, with the constants of the memory limit."""
 
-from typing import Any
+from itertools import islice
+from math import ceil
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.index import OUTSIDE
 from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.model.table import IndexDef
+
+_PAGE_BYTES: Final = 8192
+_SAMPLED_WRITES: Final = 1000
+_SAMPLED_ROWS: Final = 16
+
+
+def _stores(transaction: Any, name: str) -> tuple[TableStore, TableStore] | None:
+    """The store that has a table's committed rows, and the one that takes its writes. No altered table is filled."""
+    for catalog in filter(None, (transaction.temporary, transaction.catalog)):
+        if (table := catalog.dictionary.tables.get(name)) is not None:
+            store, altered = catalog.store_of(table), catalog.altered.get(table.id)
+            return store if altered is None or altered.is_filled or altered.is_emptied else altered.origin, store
+    store = transaction.definitions.tables.get(name)  # Another transaction may have dropped it.
+    return None if store is None else (store, store)
+
+
+def row_count(table: str, index: IndexDef | None, transaction: Any) -> float:
+    """``reltuples``: the newest committed rows and the transaction's writes. Many writes are sampled."""
+    if (stores := _stores(transaction, table)) is None:
+        return 0.0
+    store, overlay = stores[0], transaction.by_table.get(stores[1])
+    partial = store.indexes.get(index.name) if index is not None and index.where is not None else None
+
+    def counts(row: Row | None) -> bool:
+        return row is not None and (partial is None or partial.value_of(row) is not OUTSIDE)
+
+    count: float = store.count() if partial is None else partial.estimate_rows()
+    if overlay is not None and (some := list(islice(overlay.writes.items(), _SAMPLED_WRITES))):
+        count += sum(counts(row) - counts(store.newest(key)) for key, row in some) * len(overlay.writes) / len(some)
+    return float(max(round(count), 0))
+
+
+def page_count(table: str, index: IndexDef | None, transaction: Any) -> int:
+    """``relpages``: about ``pg_relation_size`` in PostgreSQL's pages."""
+    count, stores = row_count(table, index, transaction), _stores(transaction, table)
+    if index is not None:
+        return max(1, ceil(count * KEY_ENTRY_BYTES / _PAGE_BYTES))
+    if stores is None or not count:
+        return 0
+    store = stores[0]
+    rows = store.sample(_SAMPLED_ROWS)
+    if not rows and (store := stores[1]) in transaction.by_table:
+        rows = list(islice(filter(None, transaction.by_table[store].writes.values()), _SAMPLED_ROWS))
+    size = sum(map(row_size_function(store.definition), rows)) / max(len(rows), 1)
+    return max(1, ceil(count * (size - KEY_ENTRY_BYTES * len(store.definition.uniques)) / _PAGE_BYTES))
 
 
 def table_bytes(transaction: Any, table: str) -> int:

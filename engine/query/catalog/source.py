@@ -6,13 +6,15 @@ from functools import cache, cached_property
 from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.directory import Trait, directory_of
 from exdbsql.engine.query.functions.registry import REGISTRY, Entries, folder_of
 from exdbsql.schema.base.manifests import Manifest, manifests
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Table
+from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, OIDVECTOR
 from exdbsql.schema.types.composite_types import Composite
@@ -45,26 +47,96 @@ _KINDS: Final = {
     "f": REAL, "t": TIMESTAMPTZ, "S": array_of(SMALLINT), "O": array_of(OID), "T": array_of(TEXT), "N": array_of(NAME),
     "v": INT2VECTOR, "V": OIDVECTOR, "F": array_of(REAL), "y": BYTEA,
 }  # fmt: skip
+_FEW_PARTS: Final = 100
 _OMITTED: Final = {BOOLEAN: False, REGPROC: "-"}
 
 
 class CatalogSource(ABC):
-    """The objects of one database, by stored name. The binder implements the abstract methods."""
+    """The objects of one database, or some of them, by stored name. The binder implements the abstract methods.
+
+    Attributes:
+        whole: the source of all objects.
+        scope: the stored names of the objects that it lists, or None for all.
+        key: with a scope, the OID or name of the built-in types and routines that it lists.
+    """
 
     def __init__(self, names: Names) -> None:
         self.names = names
-        self.dictionary = dictionary = names.dictionary
-        self.access = dictionary.access
-        self.tables = self._own(dictionary.tables)
-        self.views = self._own(dictionary.views)
-        self.sequences = self._own(dictionary.sequences)
-        self.types = self._own(dictionary.types)
-        self.domains = {name: t for name, t in self.types.items() if isinstance(t, Domain)}
+        self.dictionary = names.dictionary
+        self.access = names.dictionary.access
+        self.whole = self
+        self.scope: frozenset[str] | None = None
+        self.key: object = None
         self._routine_types: dict[str, SqlType] = {}
-        self.composites = {name: t for name, t in self.types.items() if isinstance(t, Composite)}
+        self._parts: dict[tuple[frozenset[str], object], CatalogSource] = {}
+        self._results: dict[object, Any] = {}
 
-    def _own(self, objects: Mapping[str, _T]) -> dict[str, _T]:
-        return {name: objects[name] for name in sorted(objects) if self.names.in_database(name)}
+    @cached_property
+    def _directory(self) -> Mapping[object, Iterable[str]]:
+        return directory_of(self.dictionary)
+
+    def owners(self, key: object) -> list[str]:
+        """The stored names of at least the objects that an OID, a name or a `Trait` belongs to."""
+        return list(self.whole._directory.get(key, ()))
+
+    def about(self, key: object) -> "CatalogSource":
+        """A source that lists at least the objects that an OID, a name or a `Trait` belongs to."""
+        owners = self.owners(key)
+        return self.only(owners, None if owners and isinstance(key, int) else key)
+
+    def only(self, names: Iterable[str], key: object = None) -> "CatalogSource":
+        """A source that lists at least these objects. After many of them, the whole source is cheaper."""
+        whole, scope = self.whole, frozenset(names)
+        part = whole._parts.get((scope, key))
+        if part is None:
+            if len(whole._parts) > _FEW_PARTS + len(self.dictionary.tables) // 4:
+                return whole
+            part = type(self)(self.names)
+            part.whole, part.scope, part.key = whole, scope, key
+            whole._parts[scope, key] = part
+        return part
+
+    def once(self, compute: Callable[["CatalogSource"], _T]) -> _T:
+        """The result of a function of this source, which is computed only once."""
+        if compute not in self._results:
+            self._results[compute] = compute(self)
+        result: _T = self._results[compute]
+        return result
+
+    def listed(self, objects: Mapping[str, _T]) -> dict[str, _T]:
+        """The entries of a part of the dictionary that this source lists, in the order of their names."""
+        names = objects if self.scope is None else filter(objects.__contains__, self.scope)
+        return {name: objects[name] for name in sorted(names) if self.names.in_database(name)}
+
+    @cached_property
+    def tables(self) -> dict[str, Table]:
+        """The tables and materialized views."""
+        return self.listed(self.dictionary.tables)
+
+    @cached_property
+    def views(self) -> dict[str, View]:
+        """The views."""
+        return self.listed(self.dictionary.views)
+
+    @cached_property
+    def sequences(self) -> dict[str, Sequence]:
+        """The sequences."""
+        return self.listed(self.dictionary.sequences)
+
+    @cached_property
+    def types(self) -> dict[str, SqlType]:
+        """The user-defined types."""
+        return self.listed(self.dictionary.types)
+
+    @cached_property
+    def domains(self) -> dict[str, Domain]:
+        """The domains."""
+        return {name: t for name, t in self.types.items() if isinstance(t, Domain)}
+
+    @cached_property
+    def composites(self) -> dict[str, Composite]:
+        """The composite types."""
+        return {name: t for name, t in self.types.items() if isinstance(t, Composite)}
 
     @abstractmethod
     def view_columns(self, name: str) -> tuple[Column, ...]:
@@ -111,12 +183,12 @@ class CatalogSource(ABC):
     @cached_property
     def routines(self) -> list[Routine]:
         """The user-defined routines."""
-        return [one for overloads in self._own(self.dictionary.routines).values() for one in overloads]
+        return [one for overloads in self.listed(self.dictionary.routines).values() for one in overloads]
 
     @cached_property
     def extensions(self) -> list[Extension]:
         """The installed extensions."""
-        return list(self._own(self.dictionary.extensions).values())
+        return list(self.whole.listed(self.dictionary.extensions).values())
 
     @cached_property
     def folders(self) -> dict[Manifest | None, str]:
@@ -127,7 +199,10 @@ class CatalogSource(ABC):
     @cached_property
     def registered_types(self) -> dict[TypeDefinition, Manifest | None]:
         """The types of `folders`, each with its folder."""
-        return {t: folder for folder in self.folders for t in TYPES.of(folder)}
+        if self.scope is None:
+            return {t: folder for folder in self.folders for t in TYPES.of(folder)}
+        known = () if self.key is None else self.whole.registered_types.items()
+        return {t: folder for t, folder in known if self.key in (t.oid, t.array_oid, t.short_name, f"_{t.short_name}")}
 
     @cached_property
     def entries(self) -> list[tuple[str, Entries]]:
@@ -141,14 +216,15 @@ class CatalogSource(ABC):
     @cached_property
     def triggers(self) -> list[Trigger]:
         """The triggers, ordered by relation and name."""
-        return [one for triggers in self._own(self.dictionary.triggers).values() for one in triggers]
+        return [one for triggers in self.listed(self.dictionary.triggers).values() for one in triggers]
 
     def columns(self, name: str) -> tuple[Column, ...]:
         """The columns of a table, view or composite type."""
-        if name in self.composites and name not in self.tables:
-            members = self.composites[name].members
-            return tuple(Column(one.name, one.type, domain=one.domain, collation=one.collation) for one in members)
-        return self.tables[name].columns if name in self.tables else self.view_columns(name)
+        if (table := self.dictionary.tables.get(name)) is not None:
+            return table.columns
+        if isinstance(made := self.dictionary.types.get(name), Composite):
+            return tuple(Column(m.name, m.type, domain=m.domain, collation=m.collation) for m in made.members)
+        return self.whole.view_columns(name)
 
     @cached_property
     def queries(self) -> dict[str, str]:
@@ -159,17 +235,15 @@ class CatalogSource(ABC):
     @cached_property
     def table_indexes(self) -> dict[str, list[IndexDef]]:
         """The indexes of each table, those of its keys first."""
-        created = self.dictionary.indexes_by_table()
-        return {
-            name: [
-                IndexDef(
-                    k.name, name, tuple(map(IndexColumn, k.columns)), True, nulls_not_distinct=k.nulls_not_distinct
-                )
-                for k in table.unique_keys
-            ]
-            + created[name]
-            for name, table in self.tables.items()
-        }
+        return {name: self._indexes_of(table) for name, table in self.tables.items()}
+
+    def _indexes_of(self, table: Table) -> list[IndexDef]:
+        return [
+            IndexDef(
+                k.name, table.name, tuple(map(IndexColumn, k.columns)), True, nulls_not_distinct=k.nulls_not_distinct
+            )
+            for k in table.unique_keys
+        ] + self.dictionary.indexes_of(table.name)
 
     @cached_property
     def indexes(self) -> dict[str, IndexDef]:
@@ -185,20 +259,23 @@ class CatalogSource(ABC):
     @cached_property
     def namespaces(self) -> dict[str, int]:
         """The OIDs of all schemas, by name."""
-        temporary = any(map(is_temporary_name, (*self.tables, *self.views, *self.sequences)))
-        temporary |= any(one.is_temporary for one in self.routines)
+        some = self.about(Trait.TEMPORARY)
+        temporary = any(map(is_temporary_name, (*some.tables, *some.views, *some.sequences)))
+        temporary |= any(one.is_temporary for one in some.routines)
         names = ["pg_catalog", *self.names.schemas, "information_schema", *[TEMPORARY_SCHEMA] * temporary]
         return {name: oids.namespace_oid(name) for name in names}
 
     @cached_property
     def triggered_relations(self) -> set[str]:
         """The relations that have a trigger or are at either end of a foreign key."""
-        linked = {name for t in self.tables.values() for key in t.foreign_keys for name in (t.name, key.parent)}
+        terms = self.dictionary.structure.entries
+        linked = {name for name, table in self.tables.items() if table.foreign_keys or ("parent", name) in terms}
         return linked | {one.relation for one in self.triggers}
 
     def referenced_index(self, key: ForeignKey) -> IndexDef | None:
         """The unique index that a foreign key refers to."""
-        unique = (index for index in self.table_indexes.get(key.parent, ()) if index.unique and index.is_plain)
+        parent = self.dictionary.tables[key.parent]
+        unique = (index for index in self._indexes_of(parent) if index.unique and index.is_plain)
         return next((index for index in unique if set(index.column_names) == set(key.parent_columns)), None)
 
     def schema(self, stored: str) -> str:
@@ -231,8 +308,13 @@ class SystemView(NamedTuple):
 
     def rows(self, source: CatalogSource) -> list[tuple[Any, ...]]:
         """The rows. An omitted value is 0, false, no function or NULL, by its type."""
-        defaults = {name: 0 if t.is_integer else _OMITTED.get(t) for name, t in self.columns}
-        return [tuple((defaults | row).values()) if isinstance(row, dict) else row for row in self.make(source)]
+        defaults, rows = _defaults(self.layout), yielding(self.make(source))
+        return [tuple((defaults | row).values()) if isinstance(row, dict) else row for row in rows]
+
+
+@cache
+def _defaults(layout: str) -> dict[str, Any]:
+    return {name: 0 if t.is_integer else _OMITTED.get(t) for name, t in _columns(layout)}
 
 
 @cache

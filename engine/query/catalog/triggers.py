@@ -62,16 +62,16 @@ def _internal_triggers(
     parts: tuple[tuple[Event, ReferentialAction | None], ...] = (
         ("DELETE", key.on_delete), ("UPDATE", key.on_update), ("INSERT", None), ("UPDATE", None),
     )  # fmt: skip
-    for event, action in parts:
+    for oid, (event, action) in zip(oids.key_trigger_oids(constraint), parts, strict=True):
         side, relation, other = ("c", table.name, key.parent) if action is None else ("a", key.parent, table.name)
         verb = "check" if action is None else action.value.replace(" ", "").lower()
         (function,) = procedures.named(("pg_catalog", f"RI_FKey_{verb}_{event[:3].lower()}"))
-        oid, can_wait = oids.oid_of("key trigger", f"{constraint}.{side}.{event}"), verb in ("check", "noaction")
+        can_wait = verb in ("check", "noaction")
         trigger = Trigger(
             f"RI_ConstraintTrigger_{side}_{oid}", relation, "AFTER", (event,), function.name, for_each_row=True,
             is_constraint=True, is_deferrable=can_wait and key.deferrable,
             is_initially_deferred=can_wait and key.initially_deferred,
-            firing="origin" if source.tables[relation].enforces_references else "disabled",
+            firing="origin" if source.dictionary.tables[relation].enforces_references else "disabled",
         )  # fmt: skip
         yield ListedTrigger(oid, trigger, function, constraint, key, other)
 
@@ -106,7 +106,7 @@ def trigger_sql(source: CatalogSource, procedures: Procedures, listed: ListedTri
 
 def column_numbers(source: CatalogSource, trigger: Trigger) -> list[int]:
     """The numbers of the columns of UPDATE OF."""
-    return [source.tables[trigger.relation].column_index(name) + 1 for name in trigger.columns]
+    return [source.dictionary.tables[trigger.relation].column_index(name) + 1 for name in trigger.columns]
 
 
 def _triggers(source: CatalogSource) -> Rows:

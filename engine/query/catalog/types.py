@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.definitions import column_expression
+from exdbsql.engine.query.catalog.directory import Trait
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, row
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.stored_names import bare_name
@@ -62,7 +63,7 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
     found += _row_types(source)
     by_oid = {one["oid"]: one for one in found}
     for domain in source.domains.values():
-        base = by_oid[oids.type_oid(domain.base)]
+        base = by_oid.get(oids.type_oid(domain.base)) or type_row(source, oids.type_oid(domain.base))
         default = column_expression(Column("value", domain.base, default=domain.default))
         by_oid[oids.type_oid(domain)].update(
             {key: base[key] for key in ("typlen", "typbyval", "typcategory", "typalign", "typstorage", "typcollation")},
@@ -74,25 +75,39 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
     return found
 
 
+def type_row(source: CatalogSource, oid: int) -> dict[str, Any]:
+    """One row of pg_type."""
+    return source.about(oid).once(_rows_by_oid)[oid]
+
+
+def _rows_by_oid(source: CatalogSource) -> dict[int, dict[str, Any]]:
+    return {one["oid"]: one for one in type_rows(source)}
+
+
 def _shown(source: CatalogSource, t: TypeDefinition, folder: Manifest | None) -> str:
     return source.names.qualifier(folder, t.name) + t.name if folder and unreserved_folder(t.short_name) else t.name
 
 
-def type_names(source: CatalogSource) -> dict[int, str]:
-    """The SQL names of all types, by OID."""
+def type_name(source: CatalogSource, oid: int) -> str | None:
+    """The SQL name of a type."""
+    return source.about(oid).once(_type_names).get(oid)
+
+
+def _type_names(source: CatalogSource) -> dict[int, str]:
     named = [(_shown(source, t, folder), t.oid, t.array_oid) for t, folder in source.registered_types.items()]
     named += [(source.names.shown(name), *oids.user_type_oids(name)) for name in source.types]
     named += [(source.names.shown(name), *oids.row_type_oids(name)) for name in (*source.tables, *source.views)]
     return {oid: name for name, oid, _ in named} | {array: f"{name}[]" for name, _, array in named if array}
 
 
-def format_type(names: dict[int, str], oid: int | None, modifier: int | None) -> str | None:
-    """``format_type``, given the result of `type_names`."""
+def format_type(source: CatalogSource, oid: int | None, modifier: int | None) -> str | None:
+    """A type as DDL writes it."""
     if oid is None:
         return None
-    name = names.get(oid, "???" if oid else "-")
+    if (name := type_name(source, oid)) is None:
+        return "???" if oid else "-"
     shown = base = name.removesuffix("[]")
-    definition = TYPES.by_oid(oid) if oid in names and oid < oids.FIRST_USER_OID else None
+    definition = TYPES.by_oid(oid) if oid < oids.FIRST_USER_OID else None
     if modifier is None or definition is None:
         return name
     if definition.modifier is not None:
@@ -127,7 +142,8 @@ def _labels(source: CatalogSource) -> Rows:
 
 def _collations(source: CatalogSource) -> Rows:
     yield 100, "default", 11, oids.OWNER, "d", True, -1, None, None, None, None
-    used = {column.collation for table in source.tables.values() for column in table.columns if column.collation}
+    tables = source.about(Trait.COLLATED).tables
+    used = {column.collation for table in tables.values() for column in table.columns if column.collation}
     for name in sorted(used - {"default"} | {"C", "POSIX"}):
         is_icu = name.endswith("-x-icu")
         locales = (None, None, name.removesuffix("-x-icu")) if is_icu else (name, name, None)

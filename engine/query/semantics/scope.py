@@ -42,6 +42,7 @@ class Source:
         origins: those of the columns, unless it is a stored table.
         system: set for a table that has the columns ``ctid``, ``xmin`` and ``xmax``.
         row_type: the composite type of the rows of a view or a function.
+        used: if set, collects the positions of the columns that the statement refers to.
     """
 
     alias: str
@@ -59,6 +60,7 @@ class Source:
     origins: Sequence[Origin | None] = ()
     system: SystemColumns | None = None
     row_type: SqlType | None = None
+    used: set[int] | None = None
 
     def __post_init__(self) -> None:
         if self.table is not None:
@@ -80,6 +82,8 @@ class Source:
 
     def implicit_column(self, index: int) -> Column:
         """The expression for a column that only the executor reads, which needs no privilege."""
+        if self.used is not None:
+            self.used.add(index)
         return Column(self.types[index], self.nullable[index], self.rel, index, self.names[index])
 
 

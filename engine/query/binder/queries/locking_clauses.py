@@ -205,7 +205,10 @@ def _kind_of(source: Source, plan: Plan) -> str:
         return "a join"
     for item in walk(plan):
         if isinstance(item, (CteScan, FunctionScan)) and item.rel == source.rel:
-            return "a WITH query" if isinstance(item, CteScan) else "a function"
+            if isinstance(item, CteScan):
+                return "a WITH query"
+            if source.used is None:
+                return "a function"
     return "a system relation"
 
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from functools import cache
 
 from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
 from exdbsql.engine.query.binder.queries.query import QueryBinder
@@ -52,14 +51,22 @@ class BoundSource(CatalogSource):
 
     def __init__(self, names: Names) -> None:
         super().__init__(names)
-        self._query_columns = cache(lambda name: _query_columns(self.queries[name], self.dictionary))
+        self._columns: dict[str, tuple[Column, ...]] = {}
+
+    def _query(self, name: str) -> str:
+        return (self.dictionary.views.get(name) or self.dictionary.tables[name]).query or ""
+
+    def _query_columns(self, name: str) -> tuple[Column, ...]:
+        if name not in self._columns:
+            self._columns[name] = _query_columns(self._query(name), self.dictionary)
+        return self._columns[name]
 
     def view_columns(self, name: str) -> tuple[Column, ...]:
-        declared, columns = self.views[name].columns, self._query_columns(name)
+        declared, columns = self.dictionary.views[name].columns, self._query_columns(name)
         return *(Column(new, old.type) for new, old in zip(declared, columns, strict=False)), *columns[len(declared) :]
 
     def used_columns(self, query: str, relation: str) -> list[int]:
-        if relation not in self.tables and relation not in self.views:
+        if relation not in self.dictionary.tables and relation not in self.dictionary.views:
             return []
         used = resolver().used_columns(query, self.dictionary, relation)
         return [number for number, column in enumerate(self.columns(relation), 1) if column.name in used]
@@ -103,7 +110,7 @@ class BoundSource(CatalogSource):
         return self.expression_sql(text, None)
 
     def condition_sql(self, text: str, relation: str, pretty: bool = False) -> str:
-        binder, (node,) = self._parsed(text, self.tables.get(relation), ("old", "new"))
+        binder, (node,) = self._parsed(text, self.dictionary.tables.get(relation), ("old", "new"))
         return shown_text(deparse(binder, node, text, self.names, pretty=pretty), self.names)
 
     def body_sql(self, routine: Routine) -> str:
@@ -129,6 +136,6 @@ class BoundSource(CatalogSource):
         return shown_text(text, self.names)
 
     def query_sql(self, name: str) -> str:
-        query = self._statement_sql(resolver().resolved_query(self.queries[name], self.dictionary))
+        query = self._statement_sql(resolver().resolved_query(self._query(name), self.dictionary))
         own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
         return f" {with_column_names(query, own, declared)};"

@@ -48,7 +48,6 @@ class PrivilegeInquiry:
         self._names = names
         self._dictionary = dictionary = names.dictionary
         self._access = dictionary.access
-        self._relations = {oids.oid_of("class", name): name for name in dictionary.relation_names()}
 
     def __call__(self, role: str | int, target: str | int, privileges: str) -> bool | None:
         """Whether the role has any of the comma-separated privileges, or None for an unknown object OID."""
@@ -105,7 +104,7 @@ class PrivilegeInquiry:
                 raise ProgrammingError(f'schema "{target}" does not exist', sqlstate=sqlstate.INVALID_SCHEMA_NAME)
             return None if name is None else ObjectKey("schema", self._names.schemas.get(name, name))
         if isinstance(target, int):
-            return relation_key(self._dictionary, self._relations.get(target, ""))
+            return relation_key(self._dictionary, self._lookups.relation(target))
         key = relation_key(self._dictionary, self._names.relation(split_identifiers(target)))
         if key is None:
             raise ProgrammingError(f'relation "{target}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)

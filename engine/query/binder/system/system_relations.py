@@ -1,17 +1,15 @@
-"""Binds system relations and sequences in FROM, and the system column ``tableoid``.
-
-Catalog rows are computed when a statement is bound. Any DDL outdates its plan, so they are never stale.
-"""
+"""Binds system relations and sequences in FROM, and the system column ``tableoid``."""
 
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.readers import CatalogReader
 from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS, is_required
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.system_views import find_system_view
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
-from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Plan, Project
+from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
 from exdbsql.schema import sqlstate
@@ -56,8 +54,8 @@ def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel
         oid, read = oids.class_oid(stored), _sequence_reader(context, stored)
         columns = [(column.name, column.type) for column in SEQUENCE_COLUMNS]
     elif (view := find_system_view(schema, parts[-1])) is not None:
-        rows = [] if context.only_checks else view.rows(catalog_source(context))  # They describe the view too.
-        oid, read = oids.CATALOGS.get(parts[-1], 0), _reader(rows)
+        oid = oids.CATALOGS.get(parts[-1], 0)
+        read = CatalogReader(catalog_source(context), parts[-1], view, oid)
         columns = view.columns
     else:
         return None
@@ -65,19 +63,13 @@ def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel
         OutputColumn(name, t, True, (oid, number) if oid else None)
         for number, (name, t) in enumerate((*columns, ("tableoid", OID)), 1)
     )
-    binder.add(node, alias, rel, outputs[:-1]).schemas = (schema or "pg_catalog",)
+    source = binder.add(node, alias, rel, outputs[:-1])
+    source.schemas, source.used = (schema or "pg_catalog",), read.used if isinstance(read, CatalogReader) else set()
     context.made[f"tableoid {rel}"] = Column(OID, True, rel, len(columns), "tableoid")
-    inner = context.new_rel()
-    call = Call(BIGINT, False, "system_rows", "system_rows(txn)", (), names=(("system_rows", read),))
-    values = *(Column(t, True, inner, i, name) for i, (name, t) in enumerate(columns)), Const(OID, False, oid)
-    scan = FunctionScan(inner, (call,), (len(columns),), parts[-1], False)
-    return Derived(rel, Project(scan, values, outputs, len(outputs)), alias, len(outputs))
-
-
-def _reader(rows: list[tuple[Any, ...]]) -> _Reader:
-    if not any(any(map(callable, row)) for row in rows):
-        return lambda transaction: rows
-    return lambda transaction: [tuple(v(transaction) if callable(v) else v for v in row) for row in rows]
+    call = Call(
+        BIGINT, False, "system_rows", "system_rows(txn)", (), names=(("system_rows", read),), volatility="stable"
+    )
+    return FunctionScan(rel, (call,), (len(outputs),), parts[-1], False)
 
 
 def _unpopulated_reader(name: str) -> _Reader:
@@ -97,7 +89,7 @@ def _sequence_reader(context: StatementContext, name: str) -> _Reader:
 
     def read(transaction: Any) -> list[tuple[Any, ...]]:
         value, is_called = transaction.sequences.position(sequence)
-        return [(value, 0, is_called)]
+        return [(value, 0, is_called, oids.class_oid(name))]
 
     return read
 

@@ -1,0 +1,94 @@
+"""Finds the objects to which an OID or an unqualified name may belong.
+
+An object is a table, view, sequence, type or routine name. The indexes, constraints, defaults and triggers of a
+relation belong to that relation.
+
+All versions of a dictionary share one directory, which follows them at the cost of their difference. It only grows, so
+threads need no lock, and a result may name objects that a version lacks. It is rebuilt once it has doubled.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from enum import Enum
+from typing import Any, Final
+
+from exdbsql.engine.query.catalog import oids
+from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.parts import NO_PARTS, changed_entries, parts_of
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.domain_types import Domain
+
+_SPARE_ENTRIES: Final = 1000
+
+
+class Trait(Enum):
+    """A key that finds the objects with a rare property."""
+
+    TEMPORARY = "is temporary"
+    COLLATED = "names a collation"
+    CLASSED = "names an operator class"
+
+
+def directory_of(dictionary: Dictionary) -> Mapping[object, Sequence[str]]:
+    """The stored names of at least the objects that each OID, name or trait belongs to."""
+    parts = parts_of(dictionary)
+    seen, directory, room = dictionary.shared_cache.get("directory", (NO_PARTS, {}, 0))
+    if room <= 0:
+        seen, directory = NO_PARTS, {}
+    for part, name, _, value in yielding(changed_entries(seen, parts)):
+        for key in () if value is None else _keys(part, name, value):
+            owner = value.table if part == "indexes" else name.name if part == "comments" else name
+            if owner not in (owners := directory.setdefault(key, [])):
+                owners.append(owner)
+                room -= 1
+    if seen is NO_PARTS:
+        room = _SPARE_ENTRIES + sum(map(len, directory.values()))
+    dictionary.shared_cache["directory"] = parts, directory, room
+    found: Mapping[object, Sequence[str]] = directory
+    return found
+
+
+def _keys(part: str, name: Any, value: Any) -> Iterator[object]:
+    if part in ("tables", "views", "sequences", "indexes", "types", "routines"):
+        yield from (bare_name(name), oids.class_oid(name))
+        if is_temporary_name(name):
+            yield Trait.TEMPORARY
+    if part in ("tables", "views"):
+        yield from (f"_{bare_name(name)}", *oids.row_type_oids(name))
+        if value.query is not None:
+            yield oids.oid_of("rule", name)
+    match part:
+        case "tables":
+            yield from _table_keys(value)
+        case "indexes":
+            if value.exclusion is not None:
+                yield oids.constraint_oid(value.table, name)
+            if any(column.operator_class for column in value.columns):
+                yield Trait.CLASSED
+        case "types":
+            yield from (f"_{bare_name(name)}", *oids.user_type_oids(name))
+            for check in value.checks if isinstance(value, Domain) else ():
+                yield from (bare_name(check.name), oids.constraint_oid(name, check.name))
+        case "routines":
+            yield from map(oids.routine_oid, value)
+        case "triggers":
+            for one in value:
+                yield from (one.name, oids.trigger_oid(name, one.name), oids.constraint_oid(name, one.name))
+        case "comments" if name.kind == "SCHEMA":
+            yield oids.namespace_oid(bare_name(name.name))
+        case "comments" if name.kind == "DATABASE":
+            yield oids.database_oid(name.name)
+
+
+def _table_keys(table: Table) -> Iterator[object]:
+    for name in table.constraint_names:
+        yield from (bare_name(name), oids.constraint_oid(table.name, name))
+    yield from (oids.class_oid(key.name) for key in table.unique_keys)
+    for foreign in table.foreign_keys:
+        yield from oids.key_trigger_oids(oids.constraint_oid(table.name, foreign.name))
+    for column in table.columns:
+        if column.default is not None or column.generated is not None:
+            yield oids.oid_of("default", f"{table.name}.{column.name}")
+        if column.collation:
+            yield Trait.COLLATED

@@ -1,0 +1,33 @@
+"""Measures work in executed lines of Python, for tests that compare it at two sizes."""
+
+import gc
+import sys
+from collections import Counter
+from contextlib import contextmanager
+
+
+@contextmanager
+def counting_lines():
+    """The lines that this thread executes, by function. How many a persistent map compares depends on hash codes."""
+    lines = Counter()
+
+    def count(frame, event, _):
+        lines[frame.f_code.co_qualname] += "changed_keys" not in frame.f_code.co_qualname
+        return count
+
+    gc.disable()
+    former = sys.gettrace()
+    sys.settrace(count)
+    try:
+        yield lines
+    finally:
+        sys.settrace(former)
+        gc.enable()
+
+
+def lines_of(con, *statements):
+    """The executed lines of some statements, by function."""
+    with counting_lines() as lines:
+        for statement in statements:
+            con.execute(statement)
+    return lines
