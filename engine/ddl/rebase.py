@@ -1,10 +1,13 @@
 """Moves a transaction's uncommitted DDL onto definitions that another transaction has committed meanwhile.
 
-The statements are applied to the new dictionary. Table locks have kept the other transaction from the tables that this
-one has changed, so their private copies stay. Only the ids of new tables and sequences differ.
+`rebase` applies the statements to the new dictionary. Table locks have kept the other transaction from the tables that
+this one has changed, so their private copies stay. Only the ids of new tables and sequences differ.
+
+Before the commit, `follow` merges unrelated changes into the private catalog instead, at the cost of these changes.
 """
 
 from dataclasses import replace
+from typing import Final
 
 from exdbsql.engine.ddl.altered_rows import move_writes
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
@@ -16,13 +19,71 @@ from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
+from exdbsql.schema.model.preconditions import preconditions_of
 from exdbsql.schema.model.table import Table
 
+_ID_GAP: Final = 2**16
+"""The ids that an open transaction leaves to others, once both have created tables or sequences."""
 
-def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCatalog) -> None:
-    """Give the transaction a catalog that starts from the database's current definitions.
+
+def follow(database: EngineState, transaction: Transaction, catalog: PrivateCatalog) -> None:
+    """Like `rebase`, for a transaction that goes on."""
+    if not transaction.takes_locks:
+        rebase(database, transaction, catalog)
+    elif (merged := _merged(database, transaction, catalog)) is not None:
+        transaction.catalog = merged
+    else:
+        rebase(database, transaction, catalog, _ID_GAP)
+
+
+def _merged(database: EngineState, transaction: Transaction, catalog: PrivateCatalog) -> PrivateCatalog | None:
+    """The catalog with the changes of others, or None if they are related to its own or take its ids."""
+    with database.commit_lock:
+        base, shared = database.dictionary, database.tables_by_id
+    first_id, next_id = catalog.merged_from or catalog.base.next_table_id, catalog.dictionary.next_table_id
+    if first_id == next_id:
+        first_id = next_id = base.next_table_id
+    touched = {table.id for pair in changed_tables(catalog.base, base) for table in pair if table is not None}
+    touched |= {table_id for table_id, _ in shared.items() ^ catalog.shared.items()}
+    if first_id < base.next_table_id or any(
+        one in catalog.own or catalog.base.table_by_id(one) != catalog.dictionary.table_by_id(one) for one in touched
+    ):
+        return None
+    changes = list(changed_entries(parts_of(catalog.base), parts_of(base)))
+    if base.access.next_role_id != catalog.base.access.next_role_id or any(
+        part in ("roles", "defaults") for part, *_ in changes
+    ):
+        return None
+    try:
+        preconditions_of(catalog.base, base, changes, (), ()).check(catalog.dictionary, {}, {})
+    except ConflictError:
+        return None
+    _check_written_tables(transaction, catalog)
+    made = replace(
+        catalog.dictionary,
+        version=catalog.dictionary.version + base.version - catalog.base.version,
+        next_table_id=next_id,
+        layouts=base.layouts,
+        **with_entries(catalog.dictionary, {(part, key): new for part, key, _, new in changes}),
+    ).indexed()
+    after = replace(catalog, base=base, dictionary=made, shared=shared, merged_from=first_id)
+    replaced = [(catalog.shared.get(one), made.table_by_id(one)) for one in touched]
+    return replace(after, graph=relinked(catalog.graph, made, replaced, after.store_of))
+
+
+def _check_written_tables(transaction: Transaction, catalog: PrivateCatalog) -> None:
+    for overlay in transaction.overlays:
+        store = overlay.store
+        if store.dropped and transaction.is_shared(store) and store not in catalog.reshaped:
+            raise definitions_conflict()
+
+
+def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCatalog, id_gap: int = 0) -> None:
+    """Give the transaction a catalog that starts from the database's current definitions, and skips `id_gap` ids.
 
     Raises:
         ProgrammingError: a statement does not fit them.
@@ -30,7 +91,8 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
     """
     with database.commit_lock:
         base, shared, links = database.dictionary, database.tables_by_id, database.links
-    made = base.with_all(catalog.steps)
+    first_id = base.next_table_id + id_gap
+    made = (replace(base, next_table_id=first_id) if id_gap else base).with_all(catalog.steps)
     changed = changed_tables(base, made)
     tables = _own_tables(catalog, made, shared)
     if any(old is None and new is not None and new.id not in tables for old, new in changed) or any(
@@ -38,10 +100,7 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
         for old, new in changed
     ):
         raise definitions_conflict()
-    for overlay in transaction.overlays:
-        store = overlay.store
-        if store.dropped and transaction.is_shared(store) and store not in catalog.reshaped:
-            raise definitions_conflict()
+    _check_written_tables(transaction, catalog)
     own, altered = {}, dict(catalog.altered)
     for table, store in tables.values():
         store.definition = table
@@ -51,7 +110,15 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
             if table.id in altered:
                 altered[table.id] = replace(altered[table.id], store=own[table.id])
                 altered[table.id].is_filled = True
-    after = replace(catalog, base=base, dictionary=made, shared=shared, own=own, altered=altered)
+    after = replace(
+        catalog,
+        base=base,
+        dictionary=made,
+        shared=shared,
+        own=own,
+        altered=altered,
+        merged_from=first_id if id_gap else None,
+    )
     touched = {table.id for pair in changed for table in pair if table is not None} | own.keys()
     graph = relinked(links, made, [(shared.get(one), made.table_by_id(one)) for one in touched], after.store_of)
     transaction.catalog = _with_new_sequence_ids(transaction, catalog, replace(after, graph=graph))

@@ -40,6 +40,8 @@ class PrivateCatalog:
         own_sequences: the ids of created or restarted sequences, which are private.
         restarted: the value at which RESTART has left a sequence, by id.
         sequence_values: the positions of the private sequences.
+        merged_from: if the DDL of others was merged in, the first id of its own tables and sequences. The commit
+            must then rebase it (:mod:`exdbsql.engine.ddl.rebase`).
     """
 
     base: Dictionary
@@ -53,6 +55,7 @@ class PrivateCatalog:
     own_sequences: frozenset[int] = frozenset()
     restarted: Mapping[int, int] = field(default_factory=dict)
     sequence_values: SequenceValues = field(default_factory=SequenceValues)
+    merged_from: int | None = None
 
     @property
     def tables(self) -> Mapping[str, TableStore]:

@@ -8,7 +8,7 @@ A cached statement therefore needs no check. The built-in superuser uses the cac
 from exdbsql.commands.configuration.settings import Settings, usable_settings
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.rebase import rebase
+from exdbsql.engine.ddl.rebase import follow
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
@@ -90,7 +90,7 @@ class Authorization:
             return self._block.dictionary().access
         private = None if transaction is None or self._block.has_outer_statement() else transaction.catalog
         if transaction and private is not None and private.base.access is not self._engine.dictionary.access:
-            rebase(self._engine, transaction, private)
+            follow(self._engine, transaction, private)
             self._block.definitions_changed()
         access = self._block.dictionary().access
         login = access.roles.get(self._login.name)

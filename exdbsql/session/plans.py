@@ -14,7 +14,7 @@ from exdbsql.commands.definitions.roles import hide_passwords
 from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.syntax.control import AccessText, Control, Truncate
 from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
-from exdbsql.engine.ddl.rebase import rebase
+from exdbsql.engine.ddl.rebase import follow
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.txn.catalogs import SessionCatalog
 from exdbsql.schema import sqlstate as states
@@ -175,7 +175,7 @@ class SessionPlans:
         if transaction is None or transaction.catalog is None or not transaction.takes_locks or self._block.failed:
             return
         if transaction.catalog.base is not self._engine.dictionary and not self._block.has_outer_statement():
-            rebase(self._engine, transaction, transaction.catalog)
+            follow(self._engine, transaction, transaction.catalog)
             self.choose_catalog()
 
     def of_known_shape(self, sql: str) -> PlannedStatement | None:

@@ -151,6 +151,8 @@ class Committer:
         def prepare() -> None:
             for step in steps:
                 transaction.execute_ddl(step)
+            if transaction.catalog is not None and transaction.catalog.merged_from is not None:
+                rebase(self._engine, transaction, transaction.catalog)
             self._database.rehearse(transaction)
 
         try:
@@ -225,7 +227,7 @@ class Committer:
             if is_unlocked and not locks.waits and self._engine.sends_keys:  # A write would abort a functional index.
                 tables = {one for one, altered in catalog.altered.items() if altered.store.functional_indexes}
             locks.lock_catalog(tables)
-            if locks.waits and catalog.base is not self._engine.dictionary:
+            if catalog.merged_from is not None or (locks.waits and catalog.base is not self._engine.dictionary):
                 rebase(self._engine, transaction, catalog)
 
     def _commit_with_steps(self, transaction: Transaction) -> None:

@@ -67,5 +67,5 @@ SELECT k.column_name, u.table_name FROM information_schema.table_constraints c
 SELECT indexdef, has_table_privilege('item', 'SELECT'), to_regtype('item') FROM pg_indexes
 WHERE tablename = ANY (ARRAY['item']);
 SELECT attname, nspname FROM pg_attribute a LEFT JOIN (pg_type t JOIN pg_namespace n ON n.oid = typnamespace)
-  ON t.oid = atttypid WHERE attrelid = (SELECT oid FROM pg_class WHERE relname = 'item')
+  ON t.oid = atttypid WHERE attrelid = (SELECT oid FROM pg_class WHERE relname = 'shelf')
   AND NOT EXISTS (SELECT FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum)

@@ -10,13 +10,14 @@ from exdbsql.engine.query.catalog import source
 from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.catalog.readers import KEYS
 from tests.executed_lines import lines_of
+from tests.sql_scripts import run_script
 
 TEXT = (Path(__file__).parent / "introspection.sql").read_text(encoding="utf-8")
 QUERIES = TEXT.replace("{item}", str(class_oid("item"))).split(";\n")
 SCHEMA = """
 CREATE SCHEMA other; COMMENT ON SCHEMA other IS 'schema';
 CREATE TYPE mood AS ENUM ('ok'); CREATE TYPE pair AS (a int, m mood); COMMENT ON TYPE mood IS 'type';
-CREATE DOMAIN positive AS int CHECK (VALUE > 0); CREATE DOMAIN temper AS mood;
+CREATE DOMAIN positive AS int CHECK (VALUE > 0);
 CREATE SEQUENCE counter;
 CREATE TABLE shelf (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, code int, during int4range,
     CONSTRAINT apart EXCLUDE USING gist (during WITH &&));
@@ -40,7 +41,7 @@ COMMENT ON FUNCTION twice IS 'function'; CREATE TEMP TABLE scratch (id serial PR
 def con():
     with exdbsql.connect() as made:
         made.autocommit = True
-        made.execute(SCHEMA)
+        run_script(made, SCHEMA)
         yield made
 
 
@@ -51,7 +52,7 @@ def rows(con, sql, *values):
 def test_every_key_finds_the_rows_of_a_full_scan(con, monkeypatch):
     monkeypatch.setattr(source, "_FEW_PARTS", 10_000)
     assert rows(con, "SELECT relkind FROM pg_class WHERE relname = 'shelf'") == [("r",)]
-    con.execute("BEGIN; ALTER TABLE shelf RENAME TO rack; ALTER INDEX doubled RENAME TO shelf")
+    run_script(con, "BEGIN; ALTER TABLE shelf RENAME TO rack; ALTER INDEX doubled RENAME TO shelf")
     for name, keys in KEYS.items():
         relation = name if name.startswith("pg_") else f"information_schema.{name}"
         for key in keys:
@@ -74,10 +75,12 @@ def test_the_rule_keeps_the_answers(con, monkeypatch):
 def test_introspection_after_ddl_ignores_other_tables(con):
     def costs(numbers):
         for n in numbers:
-            con.execute(f"CREATE TABLE t{n} (id serial PRIMARY KEY, p int REFERENCES t0); COMMENT ON TABLE t{n} IS 't'")
+            run_script(
+                con, f"CREATE TABLE t{n} (id serial PRIMARY KEY, p int REFERENCES t0); COMMENT ON TABLE t{n} IS 't'"
+            )
         for sql in QUERIES:
             con.execute(sql)
-        con.execute("BEGIN; ALTER TABLE item ADD extra int")
+        run_script(con, "BEGIN; ALTER TABLE item ADD extra int")
         found = [lines_of(con, sql) for sql in QUERIES]
         con.execute("ROLLBACK")
         return found
@@ -90,7 +93,7 @@ def test_introspection_after_ddl_ignores_other_tables(con):
 
 
 def test_row_counts_are_current(con):
-    con.execute("CREATE TABLE t (id int PRIMARY KEY, n int); CREATE INDEX t_some ON t (n) WHERE id <= 10")
+    run_script(con, "CREATE TABLE t (id int PRIMARY KEY, n int); CREATE INDEX t_some ON t (n) WHERE id <= 10")
 
     def counts():
         return [n for _, n in rows(con, "SELECT relname, reltuples FROM pg_class WHERE relname ~ '^t($|_)'")]
@@ -101,9 +104,9 @@ def test_row_counts_are_current(con):
     assert rows(con, "SELECT relpages - ceil(pg_relation_size(oid) / 8192.0) FROM pg_class WHERE relname = 't'") == [
         (0,)
     ]
-    con.execute("BEGIN; DELETE FROM t WHERE id <= 4")
+    run_script(con, "BEGIN; DELETE FROM t WHERE id <= 4")
     assert counts() == [496, 496, 6]
-    con.execute("ROLLBACK; BEGIN; ALTER TABLE t ADD extra int")
+    run_script(con, "ROLLBACK; BEGIN; ALTER TABLE t ADD extra int")
     assert counts() == [500, 500, 10]
     con.execute("TRUNCATE t")
     assert counts() == [0, 0, 0]

@@ -1,0 +1,8 @@
+"""Runs several statements on an embedded connection."""
+
+from exdbsql.schema.base.statements import split_statements
+
+
+def run_script(con, text):
+    for statement in split_statements(text):
+        con.execute(statement.text)
