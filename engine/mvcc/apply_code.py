@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, note_commit
 from exdbsql.engine.mvcc.scan_cache import note_changes
 from exdbsql.engine.mvcc.sharing import SAMPLE_EVERY, shared_positions
 from exdbsql.engine.mvcc.versions import Key, Row, wants_thinning
@@ -116,6 +117,11 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
     # An exchange installs rows under a future version, while other commits continue.
     newest = "version" if store.distributed is None else "max(version, store.changed_at)"
     head = ["def apply(store, version, writes):", f"    store.changed_at = {newest}"]
+    if store.distributed is None:
+        scope["note_commit"] = note_commit
+        head.insert(
+            1, f"    if store._chains and len(store._chains) > {MANY_VERSIONS}: note_commit(store, version, writes)"
+        )
     if store._journals:
         head.append("    store._journals.note(writes)")
     tail = ["    return growth"] if store.size_of is None else ["    store.size += growth", "    return growth"]

@@ -15,7 +15,7 @@ gh-97922).
 The functions here therefore create their result first, and then fill it.
 """
 
-from collections.abc import Reversible
+from collections.abc import Iterable, Reversible
 from contextlib import suppress
 from itertools import chain, islice
 from sys import maxsize
@@ -45,6 +45,11 @@ def copy_of(shared: dict[K, V]) -> dict[K, V]:
             with suppress(KeyError):
                 copy[key] = shared[key]
         return copy
+
+
+def first_of(shared: Iterable[V], most: int) -> list[V]:
+    """Return the first items, atomically."""
+    return list(islice(chain(shared), most if most < maxsize else None))
 
 
 def last_of(shared: Reversible[V], most: int) -> list[V]:

@@ -17,11 +17,13 @@ from operator import is_not, itemgetter, ne
 from sys import maxsize
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
+from exdbsql.engine.mvcc.atomic import first_of
 from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.mvcc.entries import ColumnEntries, count_keys, keys_of_bucket, keys_of_buckets
+from exdbsql.engine.mvcc.entries import ColumnEntries, keys_of_bucket, keys_of_buckets
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.keys import KeyOrder, KeyPart, has_null, value_reader
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES
+from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, keys_since
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.errors import InternalError
@@ -42,8 +44,6 @@ OUTSIDE: Final = Outside()
 
 ALL_GROUPS: Final = object()
 """Replaces the prefix of a group in a read that is not confined to one."""
-
-_SAMPLED: Final = 256
 
 Moves = tuple[list[Key], list[Row], list[Row]]
 """Keys, their old rows and their new rows."""
@@ -220,10 +220,14 @@ class Index:
         """Keys of the newest rows with this value."""
         return keys_of_bucket(self._buckets.get(value))
 
-    def _gone_keys(self, value: Any) -> list[Key]:
-        """Keys that lost this value and whose former rows an open snapshot may see."""
+    def _gone_keys(self, value: Any, snapshot: int, most: int = maxsize) -> list[Key]:
+        """The first of the keys that lost this value and whose former rows the snapshot may see."""
         keys = self._former_values().get(value)
-        return list(keys) if keys else []
+        if not keys:
+            return []
+        if len(keys) > MANY_VERSIONS and (recent := keys_since(self.store, snapshot)) is not None:
+            return first_of(filter(keys.__contains__, recent), most)
+        return first_of(keys, most)
 
     def _former_values(self) -> dict[Any, Any]:
         """Return a dict whose keys include every removed value that an open snapshot may see."""
@@ -261,16 +265,6 @@ class Index:
     def _has_duplicates(self) -> bool:
         """Whether a bucket may have several keys."""
         return not self.is_primary and len(self._buckets) < len(self.store._rows)
-
-    def estimate_rows(self) -> int:
-        """Estimate how many rows have an entry. It is exact for an ordered index with few values."""
-        if self.is_inverted or self in self.store.exclusions:
-            rows = self.store.sample(_SAMPLED)
-            return self.store.count() * sum(self.value_of(row) is not OUTSIDE for row in rows) // max(len(rows), 1)
-        buckets = self._entries.bucket_batch(None, None, False, _SAMPLED)[0]
-        nulls = [self._buckets.get(None)] if self.width == 1 and None in self._buckets else []
-        others = count_keys(buckets) * (len(self._buckets) - len(nulls)) // max(len(buckets), 1)
-        return min(count_keys(nulls) + others, self.store.count())
 
     def size(self) -> int:
         """Estimate the bytes of the entries."""
@@ -373,7 +367,7 @@ class PrimaryIndex(Index):
         """The key itself, which may have no row now."""
         return [value]
 
-    def _gone_keys(self, value: Any) -> list[Key]:
+    def _gone_keys(self, value: Any, snapshot: int, most: int = maxsize) -> list[Key]:
         """Return no keys, because `_keys` covers all versions."""
         return []
 

@@ -4,19 +4,23 @@ A scan reads batches of index entries, and searches again from the last entry fo
 sources: the committed entries, those that commits after the snapshot have removed, and those of the transaction's own
 rows. It thus contains every entry that has a visible row, whatever commits follow. Rows are then fetched and
 validated as in :mod:`exdbsql.engine.mvcc.table`.
+
+What a snapshot sees never changes. A reader that has passed many invisible entries therefore remembers the outcome.
 """
 
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import chain, filterfalse, islice
 from typing import TYPE_CHECKING, Any, Final
+from weakref import ref
 
-from exdbsql.engine.mvcc.atomic import last_of
+from exdbsql.engine.mvcc.atomic import first_of, last_of
 from exdbsql.engine.mvcc.batches import FIRST_BATCH, GROWTH, LARGEST_BATCH, rows_of_keys
-from exdbsql.engine.mvcc.entries import LONG_QUEUE
+from exdbsql.engine.mvcc.entries import LONG_QUEUE, keys_of_bucket
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import same
+from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, keys_since
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
 from exdbsql.engine.mvcc.storage import NEWEST, View
 from exdbsql.engine.mvcc.versions import Key
@@ -26,6 +30,8 @@ if TYPE_CHECKING:
 
 _BULK_BATCH: Final = 32
 _LARGE_BUCKET: Final = 256
+_MANY_INVISIBLE: Final = 64
+_MOST_REMEMBERED: Final = 1024
 _NOTHING: Final[dict[Any, Any]] = {}
 
 _SORTED_AT_ONCE: Final = 50_000
@@ -35,16 +41,19 @@ _SORTED_AT_ONCE: Final = 50_000
 class RemovedEntries:
     """One transaction's sorted copy of `Index._former_values`."""
 
-    __slots__ = ("_count", "_entries", "_snapshot", "_source")
+    __slots__ = ("_count", "_entries", "_snapshot", "_source", "_version")
 
     def __init__(self) -> None:
         self._source: object = None
         self._snapshot = -1
+        self._version: object = None
         self._count = 0
         self._entries = SortedBlocks()
 
     def current(self, index: Index, snapshot: int) -> SortedBlocks:
         """Add the values that are new since the last call. While a snapshot is open, the source dict only grows."""
+        if self._source is None and self._follow_recent_commits(index, snapshot):
+            return self._entries
         source = index._former_values()
         is_known = source is self._source and snapshot == self._snapshot
         self._source = None  # an interrupted update starts over
@@ -59,6 +68,31 @@ class RemovedEntries:
             self._entries.add_sorted(index.order.sorted_entries(values[start : start + _SORTED_AT_ONCE]))
         self._count, self._snapshot, self._source = count, snapshot, source
         return self._entries
+
+    def _follow_recent_commits(self, index: Index, snapshot: int) -> bool:
+        """Take the entries from the rows that have changed since a recent snapshot. Return whether these are known."""
+        store = index.store
+        version = store.changed_at, store._recent
+        if (version, snapshot) == (self._version, self._snapshot):
+            return True
+        self._version = None
+        keys = None if index.is_costly or index.is_functional else keys_since(store, snapshot)
+        if keys is None:
+            return False
+        values = filter(index.holds, map(index.value_of, filter(None, store.get_many(keys, snapshot))))
+        self._entries = SortedBlocks(index.order.sorted_entries(list(dict.fromkeys(values))))
+        self._snapshot, self._version = snapshot, version
+        return True
+
+
+def _remembered(view: View, index: Index) -> dict[object, Any]:
+    """Return what a reader has learned about an index at its current snapshot."""
+    if not hasattr(view, "scan_state") or view.scan_state[0] != view.snapshot:
+        view.scan_state = view.snapshot, {}
+    known: dict[object, Any] = view.scan_state[1].setdefault(ref(index), {})  # a dropped index must not stay alive
+    if len(known) > _MOST_REMEMBERED:
+        known.clear()
+    return known
 
 
 def lookup(store: "TableStore", index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:
@@ -81,7 +115,9 @@ def seek(store: "TableStore", view: View, index: Index, value: Any, with_keys: b
     """See `Storage.seek`."""
     bucket: Any = index._buckets.get(value)
     is_shared = type(bucket) is dict
-    if is_shared and len(bucket) > _LARGE_BUCKET and not with_keys:
+    if not with_keys and (
+        (is_shared and len(bucket) > _LARGE_BUCKET) or (store.changed_at > view.snapshot and _lost_many(index, value))
+    ):
         return chain.from_iterable(_seek_lazily(view, index, value, bucket))
     if store in view.by_table:
         overlay = view.by_table[store]
@@ -96,7 +132,11 @@ def seek(store: "TableStore", view: View, index: Index, value: Any, with_keys: b
     return committed(index, value, _NOTHING, view.snapshot, with_keys)
 
 
-def _seek_lazily(view: View, index: Index, value: Any, bucket: dict[Key, None]) -> Iterator[Iterable[Any]]:
+def _lost_many(index: Index, value: Any) -> bool:
+    return not index.is_primary and len(index._former_values().get(value, ())) > MANY_VERSIONS
+
+
+def _seek_lazily(view: View, index: Index, value: Any, bucket: Any) -> Iterator[Iterable[Any]]:
     """Yield a few rows before the rest, because LIMIT and EXISTS may need no more."""
     store, snapshot, has_writes = index.store, view.snapshot, index.store in view.by_table
     first = first_committed(view, index, value, bucket, FIRST_BATCH)
@@ -108,7 +148,14 @@ def _seek_lazily(view: View, index: Index, value: Any, bucket: dict[Key, None]) 
             untrack(keys)
             yield rows_of_keys(store, keys, snapshot)
             return
-    yield [row for key, row in seek(store, view, index, value, True) if key not in first]
+    size = FIRST_BATCH
+    while (has_writes or store.changed_at > snapshot) and size <= len(first) < LARGEST_BATCH:
+        size *= GROWTH
+        more = first_committed(view, index, value, index._buckets.get(value), size)
+        yield [row for key, row in more.items() if key not in first]
+        first = first | more
+    if has_writes or len(first) >= size:
+        yield [row for key, row in seek(store, view, index, value, True) if key not in first]
 
 
 def read_range(
@@ -127,7 +174,7 @@ def read_range(
     rows = store._rows
     buckets = None if index.is_primary else index._buckets
     writes = own = _NOTHING
-    own_near, origin, wanted = near, None, size
+    own_near, origin, place, wanted = near, None, None, size
     overlay = view.by_table.get(store)
     if overlay is not None:
         writes = overlay.writes
@@ -136,6 +183,9 @@ def read_range(
             origin = (index, near, reverse, min(store.changed_at, snapshot))
             skips = overlay.skips
             near = skips.get(origin, near)
+    if origin is None and store.changed_at > snapshot:
+        place = near, reverse, overlay and (overlay, overlay.rewritten)
+        near = _remembered(view, index).get(place, near)
     found: list[Any] = []
     while True:
         if overlay is not None:
@@ -155,13 +205,15 @@ def read_range(
             entries = _entries_at_snapshot(view, index, near, far, reverse, size)
         if own:
             entries = _merged(entries, own, reverse, size)
+        is_long = place is not None and not found and size > max(wanted + 1, _MANY_INVISIBLE)
+        passed = _remembered(view, index) if is_long else None
         for entry in entries:
             key: Any = entry if buckets is None else buckets.get(entry)
             row = _NOTHING if type(key) is dict else rows.get(key)
             if row is _NOTHING or store.changed_at > snapshot:
                 if (
                     last
-                    and row is _NOTHING
+                    and (row is _NOTHING or _lost_many(index, entry))
                     and len(first := first_committed(view, index, entry, key, wanted)) == wanted
                 ):
                     return [*found, *(first.items() if with_keys else first.values())], None
@@ -176,6 +228,8 @@ def read_range(
                 return found, (entry, not reverse)
             if origin is not None and not found:
                 skips[origin] = (entry, not reverse)
+            elif passed is not None and not found:
+                passed[place] = (entry, not reverse)
         if len(entries) < size:
             return found, None
         near = own_near = (entries[-1], not reverse)
@@ -191,13 +245,10 @@ def _merged(entries: list[Any], others: Iterable[Any], reverse: bool, size: int)
 def _entries_at_snapshot(view: View, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> list[Any]:
     """Read a batch during or after newer commits. An entry that the first step misses is recorded for the second."""
     entries = index._sorted_part.batch(near, far, reverse, size, copy=True)
-    if not index._former_values():
+    if not (index.is_primary or index._gone):
         return entries
-    if not hasattr(view, "scan_state"):
-        view.scan_state = {}
-    removed = view.scan_state.get(id(index))  # a reference would keep a dropped index alive
-    if removed is None:
-        removed = view.scan_state[id(index)] = RemovedEntries()
+    known = _remembered(view, index)
+    removed = known.get(RemovedEntries) or known.setdefault(RemovedEntries, RemovedEntries())
     others = removed.current(index, view.snapshot).batch(near, far, reverse, size)
     return _merged(entries, others, reverse, size) if others else entries
 
@@ -221,20 +272,31 @@ def first_committed(view: View, index: Index, value: Any, bucket: Any, count: in
     """Return the first `count` results of `committed` by key. The cost does not grow with the bucket, or only once."""
     store, snapshot, overlay = index.store, view.snapshot, view.by_table.get(index.store)
     version = store.changed_at
-    if len(bucket) > LONG_QUEUE:
+    if type(bucket) is dict and len(bucket) > LONG_QUEUE:
         index._note_queue(value)
-    if version <= snapshot:
+    if version <= snapshot and type(bucket) is dict:
         with suppress(RuntimeError):  # a concurrent commit resized the bucket
             keys = islice(bucket, count) if overlay is None else overlay.first_unwritten(index, bucket, count, version)
             found = {key: store._rows.get(key) for key in keys}
             if store.changed_at <= snapshot:
                 return found
-    kept = overlay.skips if overlay is not None and overlay.indexed else {}
-    rows = kept.get((index, value, snapshot))
-    if rows is None:
-        rows = kept[index, value, snapshot] = dict(committed(index, value, _NOTHING, snapshot, True))
+    known = _remembered(view, index)
+    if (rows := known.get((value,))) is None:
+        size = 2 * count + _MANY_INVISIBLE
+        for some in (count + 1, size):
+            candidates = _first_candidates(index, value, snapshot, some)
+            items = _visible(index, value, candidates, _NOTHING if overlay is None else overlay.writes, snapshot, True)
+            if len(items) >= count or len(candidates) < some:
+                return dict(items[:count])
+        rows = known[value,] = dict(committed(index, value, _NOTHING, snapshot, True))
     keys = islice(rows, count) if overlay is None else overlay.first_unwritten(index, rows, count, snapshot)
     return {key: rows[key] for key in keys}
+
+
+def _first_candidates(index: Index, value: Any, snapshot: int, count: int) -> list[Key]:
+    bucket = index._buckets.get(value)
+    keys = first_of(bucket, count) if type(bucket) is dict else keys_of_bucket(bucket)
+    return keys if len(keys) == count else keys + index._gone_keys(value, snapshot, count - len(keys))
 
 
 def committed(index: Index, value: Any, writes: dict[Key, Any], snapshot: int, with_keys: bool) -> list[Any]:
@@ -246,8 +308,14 @@ def committed(index: Index, value: Any, writes: dict[Key, Any], snapshot: int, w
     rows = list(map(store.newest, keys))
     if store.changed_at <= snapshot and not index.is_primary:
         return list(zip(keys, rows, strict=True)) if with_keys else rows
-    found = []
-    for key in dict.fromkeys(keys + index._gone_keys(value)):
+    return _visible(index, value, keys + index._gone_keys(value, snapshot), writes, snapshot, with_keys)
+
+
+def _visible(
+    index: Index, value: Any, keys: list[Key], writes: dict[Key, Any], snapshot: int, with_keys: bool
+) -> list[Any]:
+    store, found = index.store, []
+    for key in dict.fromkeys(keys):
         row = store.get(key, snapshot)
         if row is not None and key not in writes and same(index.value_of(row), value):
             found.append((key, row) if with_keys else row)

@@ -7,6 +7,7 @@ One version comparison validates the result, so the snapshot need not be registe
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.mvcc.atomic import first_of
 from exdbsql.engine.mvcc.entries import LONG_QUEUE, count_keys, keys_of_buckets
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
@@ -33,6 +34,12 @@ def scan_short(store: "TableStore", offset: int, limit: int, snapshot: int) -> d
     except RuntimeError:  # a concurrent commit resized the table
         return None
     return None if store.changed_at > snapshot else rows
+
+
+def first_keys(store: "TableStore", count: int) -> list[Key]:
+    """See `Shortcuts.first_keys`."""
+    keys = first_of(store._rows, count)
+    return keys + first_of(store._chains, count - len(keys))
 
 
 def read_short(

@@ -43,6 +43,9 @@ class Shortcuts:
     def scan_short(self, offset: int, limit: int, snapshot: int) -> dict[Key, Row] | None:
         """Return some of the first committed rows, in the order of `Storage.rows_at`."""
 
+    def first_keys(self, count: int) -> list[Key] | None:
+        """Return the first keys that an open snapshot may see, in the order of `Storage.rows_at`. They may repeat."""
+
     def read_short(
         self, index: Index, prefix: Any, near: Bound, far: Bound, reverse: bool, limit: int, snapshot: int, own: Any
     ) -> list[Row] | None:

@@ -50,7 +50,7 @@ class View:
 
     by_table: dict["TableStore", Overlay]
     snapshot: int
-    scan_state: dict[int, Any]
+    scan_state: tuple[int, dict[object, Any]]
 
 
 class Storage(Protocol):

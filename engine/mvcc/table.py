@@ -40,6 +40,7 @@ from exdbsql.engine.mvcc.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.index import Index, Moves, PrimaryIndex
 from exdbsql.engine.mvcc.journal import Journal, Journals
 from exdbsql.engine.mvcc.memory import ROW_BYTES, row_size_function, rows_size_function
+from exdbsql.engine.mvcc.recent_commits import RecentCommits, keys_since
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
@@ -83,6 +84,7 @@ class TableStore(Shortcuts, Storage):
         _scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
         _scan_changes: what commits have changed since, all of it after the version `_changes_from`.
         _chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.versions`).
+        _recent: see :mod:`exdbsql.engine.mvcc.recent_commits`.
         _has_gone: whether a commit may have added to `_gone` of an index since the last pruning.
         key_of: reads the key from a row; None if the key is a hidden row id.
         primary: the primary key as an index; None if there is none.
@@ -119,6 +121,7 @@ class TableStore(Shortcuts, Storage):
         "_disposal",
         "_has_gone",
         "_journals",
+        "_recent",
         "_rows",
         "_scan_changes",
         "_scans",
@@ -169,6 +172,7 @@ class TableStore(Shortcuts, Storage):
         self._scan_changes: list[ChangedRow] = []
         self._changes_from = version
         self._chains: dict[Key, Chain] = {}
+        self._recent: RecentCommits = ()
         self.changed_at = version
         self.apply = compile_and_apply
         self._credit = 0
@@ -216,6 +220,7 @@ class TableStore(Shortcuts, Storage):
     distinct = estimates.distinct
     sample = estimates.sample
     scan_short = short_scan.scan_short
+    first_keys = short_scan.first_keys
     read_short = short_scan.read_short
     read_group = short_scan.read_group
     seek_short = short_scan.seek_short
@@ -265,6 +270,7 @@ class TableStore(Shortcuts, Storage):
             and among.keys().isdisjoint(self.changed_keys(snapshot))
         ):
             return []  # a long transaction asks for all its writes in each statement
+        among = keys_since(self, snapshot) if among is None else among
         keys = list(chains) if among is None else filter(chains.__contains__, among)
         return [key for key in keys if chains[key][0] > snapshot]
 
@@ -372,6 +378,7 @@ class TableStore(Shortcuts, Storage):
     def apply_again(self, version: int, writes: Mapping[Key, Row | None]) -> None:
         """Finish an `apply` that was interrupted at an unknown point: what it did is recognised by its links."""
         forget(self, version)
+        self._recent = ()
         self._has_gone = True
         self._journals.note(writes)
         for key, row in writes.items():

@@ -17,6 +17,7 @@ from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import NO_PARTS, changed_entries, parts_of
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.collations import ICU_SUFFIX
 from exdbsql.schema.types.domain_types import Domain
 
 _SPARE_ENTRIES: Final = 1000
@@ -58,6 +59,8 @@ def _keys(part: str, name: Any, value: Any) -> Iterator[object]:
         yield from (f"_{bare_name(name)}", *oids.row_type_oids(name))
         if value.query is not None:
             yield oids.oid_of("rule", name)
+            if ICU_SUFFIX in value.query:
+                yield Trait.COLLATED
     match part:
         case "tables":
             yield from _table_keys(value)

@@ -4,7 +4,7 @@ from itertools import islice
 from math import ceil
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
 from exdbsql.engine.mvcc.table import TableStore
@@ -13,7 +13,7 @@ from exdbsql.schema.model.table import IndexDef
 
 _PAGE_BYTES: Final = 8192
 _SAMPLED_WRITES: Final = 1000
-_SAMPLED_ROWS: Final = 16
+_SAMPLED_ROWS: Final = 64
 
 
 def _stores(transaction: Any, name: str) -> tuple[TableStore, TableStore] | None:
@@ -36,10 +36,18 @@ def row_count(table: str, index: IndexDef | None, transaction: Any) -> float:
     def counts(row: Row | None) -> bool:
         return row is not None and (partial is None or partial.value_of(row) is not OUTSIDE)
 
-    count: float = store.count() if partial is None else partial.estimate_rows()
+    count: float = store.count() if partial is None else _indexed_rows(store, partial)
     if overlay is not None and (some := list(islice(overlay.writes.items(), _SAMPLED_WRITES))):
         count += sum(counts(row) - counts(store.newest(key)) for key, row in some) * len(overlay.writes) / len(some)
     return float(max(round(count), 0))
+
+
+def _indexed_rows(store: TableStore, index: Index) -> float:
+    if index.is_inverted or index in store.exclusions:
+        rows = store.sample(_SAMPLED_ROWS)
+        return store.count() * sum(index.value_of(row) is not OUTSIDE for row in rows) / max(len(rows), 1)
+    nulls = store.estimate_value(index, None) if index.width == 1 else 0
+    return min(store.count(), nulls + store.estimate_range(index, None, None))
 
 
 def page_count(table: str, index: IndexDef | None, transaction: Any) -> int:

@@ -21,7 +21,8 @@ _LAZY_SHARE: Final = 32
 
 def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
     """Like `Reads.scan`, for a caller that may need only the first rows."""
-    if isinstance(txn, SerializableTransaction) or (store.has_cached_rows() and store not in txn.by_table):
+    is_cached = store.has_cached_rows() and store not in txn.by_table and store.changed_at <= txn.snapshot
+    if is_cached or isinstance(txn, SerializableTransaction):
         return txn.scan(store)
     return chain.from_iterable(_batches(txn, store))
 
@@ -29,18 +30,24 @@ def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
 def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
     writes = txn.by_table[store].writes if store in txn.by_table else {}
     size, given = _FIRST_BATCH, 0
-    seen: dict[Key, Row] = {}
+    seen: dict[Key, Row | None] = {}
     while size * _LAZY_SHARE < store.count() and (batch := store.scan_short(len(seen), size, txn.snapshot)):
         rows = [row for row in map(writes.get, batch, batch.values()) if row is not None] if writes else batch.values()
         yield rows
         seen |= batch
         given += len(rows)
         size *= 2
-    rest = txn.scan(store)
-    if not seen or store.changed_at <= txn.snapshot:
-        yield islice(rest, given, None)
-    else:
-        yield [row for key, row in txn.items(store) if key not in seen]
+    if store.changed_at <= txn.snapshot:
+        rest = txn.scan(store)
+        if not seen or store.changed_at <= txn.snapshot:
+            yield islice(rest, given, None)
+            return
+    while size * _LAZY_SHARE < store.count() + store.version_count() and (first := store.first_keys(size)):
+        keys = dict.fromkeys(key for key in first if key not in seen)
+        yield [row for row in txn.get_each(store, keys) if row is not None]
+        seen |= keys
+        size *= 2
+    yield [row for key, row in txn.items(store) if key not in seen] if seen else txn.scan(store)
 
 
 def filtered(txn: Reads, store: TableStore, select: Select, with_keys: bool) -> Iterable[Row]:

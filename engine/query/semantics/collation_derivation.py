@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, NamedTuple
 
+from exdbsql.engine.query.catalog.directory import Trait, directory_of
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Column, Expr, Fold, RowSubquery, ScalarSubquery
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -26,8 +27,12 @@ class Derivation(NamedTuple):
 
 def with_collation(context: StatementContext, arg: Expr, name: str) -> Expr:
     """Bind ``arg COLLATE name``. A code point collation matters only if it can override an ICU collation."""
-    texts = name, context.text, *(view.query for view in context.dictionary.views.values())
-    if any(ICU_SUFFIX in text for text in texts) or any(map(has_icu_column, context.dictionary.tables.values())):
+    known = context.dictionary
+    collated = list(directory_of(known).get(Trait.COLLATED, ()))
+    texts = name, context.text, *(view.query for view in filter(None, map(known.views.get, collated)))
+    if any(ICU_SUFFIX in text for text in texts) or any(
+        map(has_icu_column, filter(None, map(known.tables.get, collated)))
+    ):
         return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=(("collation", name),))
     return arg
 

@@ -133,7 +133,7 @@ def test_an_index_made_later_knows_the_former_values_of_rows_that_changed_togeth
     before = db.begin()
     put(db, {key: (key, "other", key, 77) for key in range(20)})
     index = build_index(db.tables["t"], db.dictionary.indexes["t_tag"], db.dictionary)
-    assert sorted(index._gone_keys("tag 3")) == [3, 10, 17]
+    assert sorted(index._gone_keys("tag 3", 0)) == [3, 10, 17]
     before.rollback()
 
 

@@ -89,7 +89,7 @@ def test_introspection_after_ddl_ignores_other_tables(con):
     grown = {
         sql: (b - a).most_common(3) for sql, a, b in zip(QUERIES, few, many, strict=True) if b.total() > a.total() + 300
     }
-    assert grown == {}
+    assert not grown, str(grown)
 
 
 def test_row_counts_are_current(con):

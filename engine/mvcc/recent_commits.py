@@ -1,0 +1,42 @@
+"""Lists the keys of a table's last small commits, while an old snapshot keeps many row versions alive.
+
+A reader with a recent snapshot then examines these keys instead of all old versions. A commit is recorded before it
+changes anything. Each record names the version before it, so a reader notices a commit that was not recorded.
+"""
+
+from collections.abc import Collection
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.mvcc.versions import Key
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.table import TableStore
+
+RecentCommits = tuple[tuple[int, int, tuple[Key, ...]], ...]
+"""The table's version before each commit, its version afterwards and the written keys, newest first."""
+
+MANY_VERSIONS: Final = 128
+_COMMITS: Final = 64
+_KEYS_PER_COMMIT: Final = 256
+
+
+def note_commit(store: "TableStore", version: int, keys: Collection[Key]) -> None:
+    """Record a commit. The caller holds the commit lock."""
+    is_small = len(keys) <= _KEYS_PER_COMMIT
+    store._recent = ((store.changed_at, version, tuple(keys)), *store._recent[:_COMMITS]) if is_small else ()
+
+
+def keys_since(store: "TableStore", snapshot: int) -> Collection[Key] | None:
+    """Return at least the keys that commits have changed after a snapshot, or None if they are not all recorded."""
+    known_from = store.changed_at
+    recent = store._recent
+    if not recent or recent[-1][0] > snapshot:
+        return None
+    found: list[Key] = []
+    for before, version, keys in recent:
+        if version < known_from:
+            break
+        found += keys
+        if (known_from := before) <= snapshot:
+            return dict.fromkeys(reversed(found))
+    return None
