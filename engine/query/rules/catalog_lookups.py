@@ -98,7 +98,7 @@ def _arranged(tree: Plan) -> Plan:
     while inputs:
         ready = [one for one in inputs if not _needs(one) & missing and (chain or one.on is None)]
         joined = provided_rels(tree) - missing
-        chosen = min(ready, key=lambda one: _rank(one, conditions, joined, missing))
+        chosen = min(ready, key=lambda one: _rank(one, inputs, conditions, joined, missing))
         inputs = [one for one in inputs if one is not chosen]
         missing -= provided_rels(chosen.plan)
         due = [one for one in conditions if not used_rels(one) & missing]
@@ -124,29 +124,34 @@ def _needs(one: _Input) -> set[int]:
     return used_rels((one.plan, one.on or ()))
 
 
-def _rank(one: _Input, conditions: list[Expr], joined: frozenset[int], missing: set[int]) -> tuple[bool, ...]:
+def _rank(
+    one: _Input, inputs: list[_Input], conditions: list[Expr], joined: frozenset[int], missing: set[int]
+) -> tuple[bool, ...]:
     """Lookups come first. Cross joins and full scans of catalogs come last."""
     own = provided_rels(one.plan)
     due = [c for c in conditions if not used_rels(c) & (missing - own)]
-    lookup = _best_lookup(one.plan, due, joined) if one.on is None else None
-    has_key = lookup is not None and lookup.method != "unequal"
     is_cross = not any(used & joined for used in (_needs(one), *map(used_rels, due)))
     is_full_scan = one.on is None and _reader(one.plan) is not None
-    # A small catalog such as pg_namespace gives no key, so it does not lead.
-    is_small = isinstance(one.plan, FunctionScan) and getattr(one.plan.calls[0], "name", "") == "system_rows"
-    return not has_key, is_cross, not joined and is_small and not is_full_scan, is_full_scan, not due
+    # A relation that gives no key, such as pg_namespace, would only make a full scan follow it.
+    may_lead = bool(joined) or is_full_scan or any(_has_key(other, conditions, missing - own) for other in inputs)
+    return not _has_key(one, conditions, missing), is_cross, not may_lead, is_full_scan, not due
+
+
+def _has_key(one: _Input, conditions: Sequence[Expr], missing: set[int]) -> bool:
+    """Whether an input of an inner join can be looked up before the other `missing` relations are joined."""
+    if one.on is not None or _reader(one.plan) is None:
+        return False
+    others = missing - provided_rels(one.plan)
+    lookup = _best_lookup(one.plan, [c for c in conditions if not used_rels(c) & others], frozenset())
+    return lookup is not None and lookup.method != "unequal"
 
 
 def _left_join(left: Plan, right: Plan, on: tuple[Expr, ...]) -> Plan:
     """If ON gives a key to a right side that has only catalogs, it moves into that side."""
     inputs, rels = _flattened(right)[0], provided_rels(right)
-    lookups = (
-        _best_lookup(one.plan, [c for c in on if used_rels(c) & rels <= provided_rels(one.plan)], frozenset())
-        for one in inputs
-        if one.on is None
-    )
-    has_only_catalogs = all(isinstance(n, FunctionScan) or _is_tree(n) for n in (one.plan for one in inputs))
-    if has_only_catalogs and any(one and one.method in _EXACT for one in lookups):
+    if all(isinstance(one.plan, FunctionScan | Filter) for one in inputs) and any(
+        _has_key(one, on, set(rels)) for one in inputs
+    ):
         return Join("left", left, _arranged(Filter(right, on)), ())
     return Join("left", left, _arranged(right), on)
 
