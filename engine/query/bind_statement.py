@@ -16,9 +16,16 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
 from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated
-from exdbsql.engine.query.rules import flatten, is_enabled, optimise, single_use_tables, unused_outputs
+from exdbsql.engine.query.rules import (
+    flatten,
+    inline_functions,
+    is_enabled,
+    optimise,
+    single_use_tables,
+    unused_outputs,
+)
 from exdbsql.engine.query.rules.common import Part
-from exdbsql.engine.query.rules.lock_check import keeping_locks
+from exdbsql.engine.query.rules.lock_check import checked, needs_check
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
@@ -38,8 +45,8 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, statistics
         plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None), results))
         optimised = optimise(_flattened(plan, context, statistics), statistics)
         if context.variables is not None and context.variables.variables.row_limit:
-            optimised = without_needless_limit(optimised, statistics.database)
-        bound = BoundStatement("select", query=keeping_locks(plan, optimised), columns=output_columns(plan))
+            optimised = checked(optimised, without_needless_limit(optimised, statistics.database))
+        bound = BoundStatement("select", query=optimised, columns=output_columns(plan))
     else:
         bound = _with_changes(tree, context, statistics)
     if context.variables is not None and context.variables.variables.reads_statement_start:
@@ -103,10 +110,11 @@ def _flattened(part: Part, context: StatementContext, statistics: DatabaseStatis
     """Apply the rules that must see all readers of a common table or subquery."""
     if not context.has_queries_in_from:
         return part
+    part = inline_functions.apply(part, context) if is_enabled(inline_functions.apply) else part
     changed = single_use_tables.apply(part, context.new_rel) if is_enabled(single_use_tables.apply) else part
     changed = unused_outputs.apply(changed) if is_enabled(unused_outputs.apply) else changed
     changed = flatten.apply(changed, statistics) if is_enabled(flatten.apply) else changed
-    return keeping_locks(part, changed)
+    return checked(part, changed) if needs_check(part) else changed
 
 
 def _change(node: syntax.Change, queries: QueryBinder) -> Change:

@@ -105,10 +105,12 @@ def _is_volatile_routine(item: object) -> bool:
 
 def differs_per_call(value: Any) -> bool:
     """Like `is_volatile`, but without the functions that only read the session's state, such as ``current_user``."""
-    return any(
-        _is_volatile_routine(item) or (isinstance(item, Call) and (item.volatility == "volatile"))
-        for item in walk(value)
-    )
+    return any(map(is_volatile_call, walk(value)))
+
+
+def is_volatile_call(item: object) -> bool:
+    """Whether a node itself calls a volatile function."""
+    return (isinstance(item, Call) and item.volatility == "volatile") or _is_volatile_routine(item)
 
 
 def volatile_functions(value: Any) -> frozenset[str]:
@@ -123,10 +125,11 @@ def volatile_functions(value: Any) -> frozenset[str]:
 
 def differs_per_row(value: Any) -> bool:
     """Like `differs_per_call`, for a condition. A subquery that reads no outer row runs once, whatever it calls."""
-    return differs_per_call(value) and differs_per_call(rewrite(value, _without_fixed_subquery))
+    return differs_per_call(value) and differs_per_call(rewrite(value, without_fixed_subquery))
 
 
-def _without_fixed_subquery(expr: Expr) -> Expr | None:
+def without_fixed_subquery(expr: Expr) -> Expr | None:
+    """For `rewrite`: NULL in place of a subquery that runs once for the statement."""
     plan = None if isinstance(expr, Quantified) and expr.is_repeated else getattr(expr, "plan", None)
     if plan is None or used_rels(plan) or differs_per_call((getattr(expr, "arg", None), getattr(expr, "args", None))):
         return None

@@ -54,7 +54,7 @@ from exdbsql.engine.query.rules import (
     value_lists,
 )
 from exdbsql.engine.query.rules.common import Rule, Statistics
-from exdbsql.engine.query.rules.lock_check import keeping_locks
+from exdbsql.engine.query.rules.lock_check import checked, needs_check
 
 RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (constant_conditions.apply, (Filter, Join, Sort)),
@@ -108,8 +108,9 @@ def optimise(plan: Plan, statistics: Statistics) -> Plan:
 
 def _applied(rules: Iterable[tuple[Rule, tuple[type, ...]]], plan: Plan, statistics: Statistics) -> Plan:
     classes = set(map(type, walk(plan)))
+    is_checked = not classes.isdisjoint((Call, Limit, Derived)) and needs_check(plan)
     for rule, needed in rules:
         if not classes.isdisjoint(needed) and is_enabled(rule) and (changed := rule(plan, statistics)) is not plan:
-            plan = keeping_locks(plan, changed) if Limit in classes else changed
+            plan = checked(plan, changed) if is_checked else changed
             classes = set(map(type, walk(plan)))
     return plan

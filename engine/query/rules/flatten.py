@@ -81,6 +81,7 @@ class _Parent:
         self._statistics = statistics
         self._uses = Counter((node.rel, node.index) for node in walk(as_tuple(query)) if type(node) is Column)
         self._target_rel = None if isinstance(query, Project) else query.target_rel
+        self._needs_join = isinstance(query, Merge)
         while isinstance(stream, _WITH_CHILD):
             stream = stream.child
         self._from_clause = stream
@@ -97,12 +98,12 @@ class _Parent:
                 return stream, outputs
             stream = _over(stream, "child", child, outputs)
             return _filtered(child, stream.conditions) if isinstance(stream, Filter) else stream, outputs
-        is_independent = isinstance(stream, Derived) and not stream.lateral
+        is_independent = isinstance(stream, Derived) and not (stream.lateral and used_rels(stream) & self._rels)
         found = self._opened(stream, is_nullable) if is_independent else None
         return found if found and (provided_rels(found[0]) or stream is self._from_clause) else (stream, {})
 
     def _join(self, join: Join, is_nullable: bool) -> tuple[Plan, _Outputs]:
-        if not is_nullable and (found := self._without_single_row(join)):
+        if not (is_nullable or self._needs_join) and (found := self._without_single_row(join)):
             return found
         left, of_left = self.merged(join.left, is_nullable=is_nullable or join.kind == "full")
         right, lifted = _substituted(join.right, of_left), list[Expr]()
@@ -139,7 +140,8 @@ class _Parent:
 
     def _lateral(self, plan: Plan, left: frozenset[int], is_nullable: bool) -> tuple[Plan, _Outputs, list[Expr]] | None:
         """The stream and the outputs of a LATERAL subquery, and its conditions on the left side of its join."""
-        if not (isinstance(plan, Derived) and plan.lateral) or (used_rels(plan) & self._rels) - left:
+        needed = used_rels(plan) & self._rels if isinstance(plan, Derived) and plan.lateral else None
+        if not needed or not needed <= left:
             return None
         found = self._opened(plan, is_nullable)
         if not found or not provided_rels(found[0]) or needs_guard(found[0]):

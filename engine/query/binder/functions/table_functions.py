@@ -103,6 +103,7 @@ class FunctionsInFrom:
             call = Call(expr.type, False, name, "[({0},)]", (expr,), strict=False)
             function = _Function(name, call, (OutputColumn(name, expr.type, expr.nullable),), is_scalar=True)
         if routine is not None:
+            self.context.has_queries_in_from = True  # The planner may replace the call by its query.
             function = replace(function, columns=(replace(function.columns[0], name=output_name(routine) or name),))
             if definitions and (len(routine.outputs) > 1 or expr.known_type.is_composite):
                 which = "with OUT parameters" if routine.result == "record" else "returning a named composite type"
