@@ -43,7 +43,7 @@ from exdbsql.engine.query.rules.common import Part, Statistics, map_part
 from exdbsql.engine.query.rules.null_extension import null_extended
 from exdbsql.schema.base.recursion import recursive
 
-_MOST_COPIED_NODES: Final = 400
+MOST_COPIED_NODES: Final = 400
 _MOST_RELATIONS: Final = 32
 """A subquery with more relations stays, because the time to plan a join grows faster than its size."""
 
@@ -81,7 +81,6 @@ class _Parent:
         self._statistics = statistics
         self._uses = Counter((node.rel, node.index) for node in walk(as_tuple(query)) if type(node) is Column)
         self._target_rel = None if isinstance(query, Project) else query.target_rel
-        self._needs_join = isinstance(query, Merge)
         while isinstance(stream, _WITH_CHILD):
             stream = stream.child
         self._from_clause = stream
@@ -103,7 +102,7 @@ class _Parent:
         return found if found and (provided_rels(found[0]) or stream is self._from_clause) else (stream, {})
 
     def _join(self, join: Join, is_nullable: bool) -> tuple[Plan, _Outputs]:
-        if not (is_nullable or self._needs_join) and (found := self._without_single_row(join)):
+        if not is_nullable and (found := self._without_single_row(join)):
             return found
         left, of_left = self.merged(join.left, is_nullable=is_nullable or join.kind == "full")
         right, lifted = _substituted(join.right, of_left), list[Expr]()
@@ -162,7 +161,7 @@ class _Parent:
             if uses := self._uses[plan.rel, at]:
                 copied += (uses - 1) * (sum(1 for _ in walk(expr)) - 1)
                 extended = null_extended(expr, query.child, self._statistics) if is_nullable else expr
-                if extended is None or copied > _MOST_COPIED_NODES:
+                if extended is None or copied > MOST_COPIED_NODES:
                     return None
                 outputs[plan.rel, at] = _Output(expr, extended)
         self._rels |= provided_rels(query.child)

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial
+from functools import partial, reduce
 
-from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
+from exdbsql.engine.query.ir.expressions import Coalesce, Column, Compare, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Filter,
@@ -29,6 +29,7 @@ from exdbsql.engine.query.ir.plan import (
     provided_rels,
     rewrite,
     used_rels,
+    walk,
 )
 from exdbsql.engine.query.ir.volatility import differs_per_call, differs_per_row, may_move
 from exdbsql.engine.query.rules.common import Statistics, map_plans
@@ -153,12 +154,31 @@ def _push_outer(plan: Join, conditions: list[Expr]) -> Plan:
     if (reduced := _reduced(plan, conditions)) is not plan:
         return push(reduced, conditions)
     if plan.kind == "full":
-        return Filter(plan, _volatile_last(conditions))
+        return Filter(reduce(_with_merged_key, conditions, plan), _volatile_last(conditions))
     right_rels = provided_rels(plan.right)
     left = [c for c in conditions if not used_rels(c) & right_rels]
     rest = [c for c in conditions if used_rels(c) & right_rels]
     pushed: Plan = replace(plan, left=push(plan.left, left))
     return Filter(pushed, tuple(rest)) if rest else pushed
+
+
+def _with_merged_key(join: Join, condition: Expr) -> Join:
+    """In ``a FULL JOIN b USING (k) WHERE k = 5``, both sides need only their rows with that key."""
+    if not (isinstance(condition, Compare) and condition.op == "==" and isinstance(condition.left, Coalesce)):
+        return join
+    if used_rels(condition.right) or not may_move(condition):
+        return join
+    merged = [replace(arg, nullable=True) for arg in condition.left.args]
+    for equality in (one for one in join.conditions if isinstance(one, Compare) and one.op == "=="):
+        a, b = keys = [replace(side, nullable=True) for side in (equality.left, equality.right)]
+        if keys == merged and _is_key_of(join.left, a) and _is_key_of(join.right, b):
+            left, right = push(join.left, [replace(condition, left=a)]), push(join.right, [replace(condition, left=b)])
+            return replace(join, left=left, right=right)
+    return join
+
+
+def _is_key_of(side: Plan, key: Expr) -> bool:
+    return all(type(part) in (Column, Coalesce) for part in walk(key)) and used_rels(key) <= provided_rels(side)
 
 
 def _into_right(plan: Join) -> Plan:

@@ -5,6 +5,7 @@ They can then use indexes, and they lock, act and fail only for the rows that ar
 1. A condition passes sorts, locking clauses and UNION ALL. It passes DISTINCT and the other set operations if it selects
    whole groups (`group_conditions`). Below the select list, `pushdown` takes over.
 2. It never passes LIMIT or OFFSET. If only some branches of a set operation take it, it also stays outside.
+   A branch of UNION ALL whose constant outputs contradict it is dropped.
 3. It stays outside if it is volatile, or reads an output that is volatile or has a subquery.
 4. Only a leakproof condition enters a security barrier.
 5. A condition on an outer query's row makes the subquery run for each such row. It enters only if it becomes a lookup,
@@ -18,7 +19,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 from typing import Any
 
-from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, InList
+from exdbsql.engine.query.ir.expressions import Column, Compare, Const, Expr, InList
 from exdbsql.engine.query.ir.plan import (
     CHILD_FIELDS,
     Cut,
@@ -27,6 +28,7 @@ from exdbsql.engine.query.ir.plan import (
     Filter,
     Join,
     Limit,
+    OneRow,
     Plan,
     Project,
     Scan,
@@ -41,8 +43,10 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import has_effects, is_volatile, may_move, needs_guard
+from exdbsql.engine.query.rules import constant_conditions
 from exdbsql.engine.query.rules.access_paths import paths
 from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.engine.query.rules.flatten import MOST_COPIED_NODES
 from exdbsql.engine.query.rules.group_conditions import may_fail_by_row, selects_whole_groups
 from exdbsql.engine.query.rules.implied_conditions import guaranteed, implied
 from exdbsql.engine.query.rules.leakproof import is_leakproof
@@ -194,7 +198,10 @@ class _Mover:
             case Distinct() if self._selects_groups(plan, plan.on):
                 return _with(plan, child=self.into(plan.child))
             case SetOperation() if self._passes(plan):
-                return _with(plan, left=self.into(plan.left), right=self.into(plan.right))
+                left, right = self.into(plan.left), self.into(plan.right)
+                if plan.op == "UNION" and plan.every and (_is_empty(left) or _is_empty(right)):
+                    return right if _is_empty(left) else left
+                return _with(plan, left=left, right=right)
             case Project() if (stream := self._below(plan)) is not None:
                 return _with(plan, child=stream)
         self.is_enforced = False
@@ -230,7 +237,26 @@ class _Mover:
             return None
         if may_fail_by_row(condition, rels) and not (self._acts or isinstance(stream, Scan)):
             return None
-        if used_rels(condition) & rels or not rels:
+        if sum(1 for _ in walk(tuple(used))) - len(used) > MOST_COPIED_NODES:
+            return None
+        if not rels or (used_rels(condition) & rels and all(map(used_rels, used))):
             return push(stream, [condition])
-        is_known = not (used_rels(condition) or holds_plan(condition)) and self._statistics.truth(condition)
-        return stream if is_known else Filter(stream, (condition,), is_one_time=True)
+        return _with_constants(stream, condition, self._statistics)
+
+
+def _with_constants(stream: Plan, condition: Expr, statistics: Statistics) -> Plan:
+    """Apply a condition in which constant outputs, such as the tag of a UNION branch, may decide some parts."""
+    simpler = constant_conditions.apply(Filter(Derived(0, OneRow(), "", 0), (condition,)), statistics)
+    for part in simpler.conditions if isinstance(simpler, Filter) else ():
+        if used_rels(part) & provided_rels(stream):
+            stream = push(stream, [part])
+        else:
+            stream = Filter(stream, (part,), is_one_time=True)
+    return stream
+
+
+def _is_empty(query: Plan) -> bool:
+    match query:
+        case Project(child=Filter(conditions=(Const(value=False | None),))):
+            return may_move(query)
+    return False

@@ -1,6 +1,8 @@
 """Moves LIMIT, with its ORDER BY, into a subquery that is the only relation of its query and has no filter above it.
 
-The subquery can then stop early, or read an index in order. Its own order breaks the ties of the outer one.
+The subquery can then stop early, or read an index in order. Its own order breaks the ties of the outer one. EXISTS
+counts as LIMIT 1.
+
 If the query has effects, nothing moves. Its LIMIT is only copied to a locking clause, which then locks in one batch.
 """
 
@@ -8,7 +10,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.expressions import Column, Const, Exists, Expr
 from exdbsql.engine.query.ir.plan import (
     Cut,
     Derived,
@@ -21,17 +23,28 @@ from exdbsql.engine.query.ir.plan import (
     Sort,
     With,
     holds_plan,
+    rewrite,
     used_rels,
+    walk,
 )
 from exdbsql.engine.query.ir.volatility import is_volatile, may_move
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.types.sql_types import BIGINT
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Move each LIMIT as deep as it may go."""
     changed: Plan = map_plans(plan, _moved)
-    return changed
+    return rewrite(changed, _first_row) if Exists in map(type, walk(changed)) else changed
+
+
+def _first_row(expr: Expr) -> Expr | None:
+    match expr:
+        case Exists(plan=Project(child=Derived()) as query) if may_move(query):
+            limited = _moved(Limit(query, Const(BIGINT, False, 1), None))
+            return replace(expr, plan=limited) if isinstance(limited, Project) else None
+    return None
 
 
 @recursive
