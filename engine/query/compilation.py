@@ -95,7 +95,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
     names: set[str] = set()
     token = looked_up.set(names)
     try:
-        planned = _plan(source, states.definitions, states.names, planner, None)
+        planned = _plan(source, states.definitions, states.names, planner)
     finally:
         looked_up.reset(token)
     placeholders, context, bound, statistics = planned
@@ -149,7 +149,6 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
         is_short=Lazy(partial(is_short, bound, database.dictionary)),
         size_bytes=first.size_bytes + (size_of_questions(statistics.asked) if variants else 0),
-        variants=variants,
         plan_for=compiler.fresh_plan,
     )
     return Template(statement, context.readers(), compiler.pinned)
@@ -208,7 +207,7 @@ class _VariantCompiler(NamedTuple):
         """See `PreparedStatement.plan_for`."""
         database = self.dependencies.definitions
         names = Names(database.dictionary, self.planner.path)
-        planned = deeply(lambda: self._plan(execution) or _plan(self.source, database, names, self.planner, None))
+        planned = deeply(lambda: self._plan(execution) or _plan(self.source, database, names, self.planner))
         function = deeply(partial(compile_statement, planned.bound, database))
         call = with_row_locks(function.call) if locked_tables(planned.context) else function.call
         return FreshPlan(planned.bound, planned.statistics, call, partial(deeply, function.listing))
@@ -217,7 +216,9 @@ class _VariantCompiler(NamedTuple):
         """None if the plan would depend on a literal in which the texts of this statement may differ."""
         source, database = self.source, self.dependencies.definitions
         try:
-            planned = _plan(source, database, Names(database.dictionary, self.planner.path), self.planner, execution)
+            planned = _plan(
+                source, database, Names(database.dictionary, self.planner.path), self.planner, execution, self.pinned
+            )
         except (ProgrammingError, DataError):  # It may quote a literal of another session's text.
             return None
         context = planned.context
@@ -235,7 +236,12 @@ def _types(context: StatementContext) -> list[Any]:
 
 
 def _plan(
-    source: Source, database: Catalog, visible: Names, planner: PlanOwner, execution: Execution | None
+    source: Source,
+    database: Catalog,
+    visible: Names,
+    planner: PlanOwner,
+    execution: Execution | None = None,
+    pinnable: set[int] | None = None,
 ) -> _Planned:
     text, given, layout, values = source
     parsed = parse_statement(text, in_routine=isinstance(given, VariableUses))
@@ -249,7 +255,7 @@ def _plan(
         for slot, t in zip(context.slots[len(literals) :], given, strict=False):
             slot.type, slot.given = t, t is not None
     context.functions, context.aggregates = planner.user_functions.functions, planner.user_functions.aggregates
-    statistics = DatabaseStatistics(database, context, execution)
+    statistics = DatabaseStatistics(database, context, execution, pinnable)
     try:
         bound = bind_statement(parsed.tree, context, statistics)
     except ProgrammingError as error:

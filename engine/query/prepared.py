@@ -22,7 +22,7 @@ from exdbsql.engine.query.semantics.context import Slot
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, groups_to_try
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
-from exdbsql.engine.query.variants import Run, Variants
+from exdbsql.engine.query.variants import Run
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import TableLocks
@@ -89,7 +89,6 @@ class PreparedStatement:
         procedure: for CALL, the procedure. The statement returns one row with the values of its inputs.
         sample: the statement whose plan it runs, if it stands for one length of a list of parameters.
         size_bytes: an estimate of the memory that it takes, without further variants.
-        variants: its plans, if they depend on values or on the contents of tables.
         plan_for: plans it anew for an execution, or for any values. Nothing is cached.
     """
 
@@ -124,7 +123,6 @@ class PreparedStatement:
     calls_volatile: bool = False
     procedure: RoutineCall | None = None
     sample: PreparedStatement | None = field(repr=False, default=None)
-    variants: Variants | None = field(repr=False, default=None)
     plan_for: Callable[[Execution | None], FreshPlan] | None = field(repr=False, default=None)
 
     @property

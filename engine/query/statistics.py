@@ -55,7 +55,6 @@ from exdbsql.engine.query.questions import (
 from exdbsql.engine.query.rules import access_paths
 from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.errors import Error
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
 
 SAMPLE_ROWS: Final = 200
@@ -75,6 +74,7 @@ class DatabaseStatistics:
 
     Attributes:
         execution: the one that is planned. Without it, the plan is right for all values.
+        pinnable: see `Matcher`.
         asked: the questions so far, each with its answer.
         has_choice: whether a rule has asked about values, even if the table was too small for an answer.
     """
@@ -82,6 +82,7 @@ class DatabaseStatistics:
     database: Catalog
     context: StatementContext | None = None
     execution: Execution | None = None
+    pinnable: Container[int] | None = None
     asked: dict[Hashable, tuple[Question, Any]] = field(default_factory=dict)
     has_choice: bool = False
     _is_matching: bool = False
@@ -239,7 +240,7 @@ class DatabaseStatistics:
 
     def matcher(self, rel: int) -> Matcher:
         """A matcher between the statement's expressions over a relation and index expressions."""
-        return Matcher(self.context, rel, self.truth)
+        return Matcher(self.context, rel, self.truth, self.pinnable)
 
     def distinct(self, name: str, position: int) -> float:
         """Estimate the distinct values of a column."""
@@ -276,20 +277,6 @@ class DatabaseStatistics:
             return self.share(replace(scan, filters=conditions))
         is_narrow = len(conditions) > 1 or not isinstance(conditions[0], Compare)
         return _SHARE_OF_NARROW_RANGE if is_narrow else _SHARE_OF_WIDE_RANGE
-
-    def known_value(self, expr: Expr) -> Any:
-        """The value of a constant or of a literal in the statement's first text, or None if unknown."""
-        if isinstance(expr, Call) and expr.name == "cast" and len(expr.args) == 1:
-            return self.known_value(expr.args[0])
-        if isinstance(expr, Const):
-            return expr.value
-        known = 0 if self.context is None else len(self.context.literals)
-        if isinstance(expr, Param) and expr.slot < known:
-            try:
-                return self._values()[expr.slot]
-            except Error:
-                return None
-        return None
 
     def share(self, scan: Scan) -> float:
         """The selectivity of a scan's filters."""

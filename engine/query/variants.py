@@ -85,7 +85,6 @@ class Variants:
 
     Attributes:
         plans: the distinct variants.
-        added_bytes: the estimated memory of all but the first.
     """
 
     def __init__(
@@ -104,7 +103,7 @@ class Variants:
     def _forget(self) -> None:
         self.plans = [self._first]
         self._fallback: Variant | None = None
-        self.added_bytes = self._leaves = self._fallback_rows = 0
+        self._leaves = self._fallback_rows = 0
 
     def call(self, txn: Any, values: tuple[Any, ...]) -> Any:
         """Run the statement."""
@@ -157,7 +156,7 @@ class Variants:
         if variant not in self.plans:
             self.plans.append(variant)
             self._may_read = True
-            self._grow(variant.size_bytes)
+            self._make_room(variant.size_bytes)
         return variant, asked
 
     def _insert(self, variant: Variant, asked: dict[Hashable, tuple[Question, Any]], execution: Execution) -> None:
@@ -171,11 +170,7 @@ class Variants:
             node = branches.get(answers)
         branches[answers] = _Decision(asked, variant) if asked else variant
         self._leaves += 1
-        self._grow(size_of_questions(asked))
-
-    def _grow(self, size_bytes: int) -> None:
-        self.added_bytes += size_bytes
-        self._make_room(size_bytes)
+        self._make_room(size_of_questions(asked))
 
 
 def size_of_questions(asked: Asked) -> int:

@@ -2,7 +2,7 @@
 
 An index definition is bound with lifted literals, so that it has the same form as in a statement. The expressions are
 then compared node by node, and literals by value. A literal that decides the result is *pinned*: the plan is valid only
-for that value. A parameter matches no literal.
+for that value. A parameter matches a literal only in a plan variant.
 
 Implication follows a subset of PostgreSQL's `predtest.c`. A condition implies itself. An AND implies its operands, and
 an operand implies its OR. A true condition on a value implies IS NOT NULL. A comparison with a constant implies a
@@ -11,7 +11,7 @@ weaker comparison. For parameters, computed values and bounds, the planner's `tr
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final
@@ -51,7 +51,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.syntax.parse import parse_statement
-from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.identity import identical
 from exdbsql.schema.values.session_zone import in_utc
@@ -133,12 +133,20 @@ class Matcher:
     """Compares a statement's expressions over one relation with those of an index.
 
     Attributes:
+        pinnable: in a plan variant, the slots that the first plan has pinned. Other literals count as parameters.
         pinned: the slots of the literals that were compared.
         decisive: the subset that was compared for equality.
         has_asked: whether a result depended on `truth`.
     """
 
-    def __init__(self, context: StatementContext | None, rel: int, truth: Truth | None = None) -> None:
+    def __init__(
+        self,
+        context: StatementContext | None,
+        rel: int,
+        truth: Truth | None = None,
+        pinnable: Container[int] | None = None,
+    ) -> None:
+        self.pinnable = pinnable
         self.context = context
         self.truth = truth
         self.has_asked = False
@@ -159,7 +167,8 @@ class Matcher:
             if not isinstance(other, (Param, Const)) or not _are_alike(mine, other):
                 return False
             value = self._value(mine, decisive=True)
-            return value is not _UNKNOWN and identical(value, _value(other, context))
+            wanted = _value(other, context)
+            return self._equals_now(mine, wanted) if value is _UNKNOWN else identical(value, wanted)
         if isinstance(mine, Column):
             return isinstance(other, Column) and (mine.rel, mine.index) == (self.rel, other.index)
         if isinstance(mine, tuple):
@@ -173,6 +182,13 @@ class Matcher:
             self._need_items(mine)
         names = [field.name for field in fields(mine) if field.name != "nullable"]
         return all(self.same(getattr(mine, name), getattr(other, name), context) for name in names)
+
+    def _equals_now(self, parameter: Expr, wanted: Any) -> bool:
+        """Ask `truth` whether a parameter has a value. Equal values of other types can differ, such as 1.0 and 1.00."""
+        if self.truth is None or type(wanted) not in (str, int):
+            return False
+        self.has_asked = True
+        return bool(self.truth(Compare(BOOLEAN, True, "==", parameter, Const(parameter.type, False, wanted))))
 
     def implies(self, conditions: Sequence[Expr], wanted: Expr, context: StatementContext | None) -> bool:
         """Whether `conditions` imply `wanted`, which was bound in `context`."""
@@ -219,7 +235,7 @@ class Matcher:
         return (first, second) if self._are_literals(first, second) else None
 
     def _are_literals(self, *tests: ValueTest) -> bool:
-        return not any(test.is_array or _value(one, self.context) is _UNKNOWN for test in tests for one in test.values)
+        return not any(test.is_array or self._known(one) is _UNKNOWN for test in tests for one in test.values)
 
     def _follows(self, mine: ValueTest, other: ValueTest, *, is_reversed: bool) -> bool:
         """A literal that is compared with a label, such as a status, has few values, so it is pinned."""
@@ -233,12 +249,17 @@ class Matcher:
 
     def _need_items(self, condition: InList) -> None:
         """An index may depend on the values of a list, so the statement must be planned with them."""
-        if self.context is not None and any(isinstance(item, ParamList) for item in condition.items):
+        if self.context and self.pinnable is None and any(isinstance(item, ParamList) for item in condition.items):
             self.context.used_lists.clear()
+
+    def _known(self, expr: Expr) -> Any:
+        if isinstance(expr, Param) and self.pinnable is not None and expr.slot not in self.pinnable:
+            return _UNKNOWN
+        return _value(expr, self.context)
 
     def _value(self, expr: Expr, *, decisive: bool = False) -> Any:
         """The value of a literal of the statement, on which the plan depends from now on."""
-        found = _value(expr, self.context)
+        found = self._known(expr)
         if found is not _UNKNOWN and isinstance(expr, Param):
             self.pinned.add(expr.slot)
             if decisive:

@@ -73,9 +73,6 @@ class Statistics(Protocol):
     def magnitude(self, expr: Expr) -> int | None:
         """Estimate a number such as a LIMIT, or the length of an array, an `InList` or an `InArray`."""
 
-    def known_value(self, expr: Expr) -> Any:
-        """The value of a constant or of a literal in the statement's first text, or None if unknown."""
-
 
 Rule: TypeAlias = Callable[[Plan, Statistics], Plan]
 

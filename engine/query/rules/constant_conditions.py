@@ -28,7 +28,6 @@ from exdbsql.engine.query.ir.expressions import (
     Compare,
     Const,
     Expr,
-    IsDistinct,
     IsNull,
     IsTruth,
     Logical,
@@ -91,9 +90,6 @@ def _condition(expr: Expr, statistics: Statistics) -> Expr:
             simpler = _unless_null(test, statistics) or expr
         case IsTruth(arg=Compare() as test, value=False, negated=True):
             simpler = _unless_null(test, statistics) or expr
-        case IsDistinct(negated=True, left=Column() as column, right=Param(nullable=True) as value):
-            if (is_null := _is_null(value, statistics)) is not None:
-                return _null_test(column) if is_null else Compare(BOOLEAN, True, "==", column, value)
         case Compare(op="==" | "<=" | ">=", left=Column() as column) if expr.right == column:
             return IsNull(BOOLEAN, False, column, True) if column.nullable else _TRUE
         case _ if not classes.isdisjoint(_CHOICES):
@@ -128,12 +124,8 @@ def _unless_null(test: Compare, statistics: Statistics) -> Expr | None:
     return _TRUE if True in nulls else None if None in nulls else test
 
 
-def _null_test(expr: Expr) -> Expr:
-    return IsNull(BOOLEAN, False, expr, False)
-
-
 def _is_null(expr: Expr, statistics: Statistics) -> bool | None:
-    return statistics.truth(_null_test(expr)) if expr.nullable else False
+    return statistics.truth(IsNull(BOOLEAN, False, expr, False)) if expr.nullable else False
 
 
 def _value(expr: Expr, statistics: Statistics) -> Expr:
