@@ -1,7 +1,7 @@
 """Computes ``min`` and ``max`` as the first row in the order of an index.
 
 The query must have no GROUP BY and no other aggregate, and an index must serve every call. Each call reads the input
-again, so the input must have no effects.
+again, so a join or subquery must have no effects. As in PostgreSQL, the filters of one table may have some.
 """
 
 from exdbsql.engine.query.ir import plan as p
@@ -21,7 +21,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     def change(node: Plan) -> Plan:
         if not isinstance(node, p.Aggregate) or node.keys or not (node.scalar and node.calls):
             return node
-        if not all(map(_is_extreme, node.calls)) or has_effects(node):
+        if not all(map(_is_extreme, node.calls)) or (has_effects(node) and not isinstance(node.child, p.Scan)):
             return node
         values = []
         for call in node.calls:

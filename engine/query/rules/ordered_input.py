@@ -56,7 +56,7 @@ class OrderedInput:
             case p.Limit(limit=None) if not keys:
                 found = self.rows(plan.child, keys, demand)
             case p.Distinct() if demand.rows and not has_effects(plan):
-                found = self.rows(plan.child, keys, self._below(plan, plan.child, demand))
+                found = self.rows(_distinct_input(plan, keys), keys, self._below(plan, plan.child, demand))
             case p.Sort(presorted=0):
                 return self._sort(plan, keys, demand)
             case p.SetOperation(op="UNION", order=()) if demand.rows and not has_effects(plan):
@@ -180,3 +180,11 @@ class OrderedInput:
             return None
         window = replace(window, child=found.plan, presorted=tuple(key.expr for key in order[: found.width]))
         return Presorted(window, 1 if rank else min(found.width, len(wanted)))
+
+
+def _distinct_input(distinct: p.Distinct, keys: Sequence[OrderColumn]) -> Plan:
+    """The input of DISTINCT. DISTINCT ON keeps the same rows in any order of its keys, so it takes the requested one."""
+    sort, first = distinct.child, tuple(takewhile(lambda key: key.index in (distinct.on or ()), keys))
+    if not first or not isinstance(sort, p.Sort) or sort.presorted:
+        return sort
+    return replace(sort, keys=(*first, *(key for key in sort.keys if all(key.index != one.index for one in first))))

@@ -11,13 +11,14 @@ from exdbsql.engine.query.runtime import aggregation
 
 @pytest.fixture(scope="module")
 def con():
-    with closing(exdbsql.connect(autocommit=True)) as con, pytest.MonkeyPatch.context() as patch:
+    with closing(exdbsql.connect()) as con, pytest.MonkeyPatch.context() as patch:
         patch.setattr(aggregation, "BATCH_ROWS", 100)
         for rows in (1000, 8000):
             con.execute(f"CREATE TABLE t{rows} (k integer NOT NULL, n integer, f float8, d numeric(9, 2) NOT NULL)")
             con.execute(
                 f"INSERT INTO t{rows} SELECT g % 3, nullif(g % 3, 0) * g, g / 4.0, g FROM generate_series(1, {rows}) g"
             )
+        con.commit()
         yield con
 
 
@@ -75,3 +76,4 @@ def test_float_sums_overflow_only_from_finite_values(con):
     assert con.execute(sql.format("Infinity")).fetchall() == [("Infinity",)]
     with pytest.raises(exdbsql.DataError, match="overflow"):
         con.execute(sql.format("1e308"))
+    con.rollback()
