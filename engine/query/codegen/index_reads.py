@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
@@ -12,6 +13,7 @@ from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Expr, InArray, InSubquery
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.library.row_versions import RowFinder
+from exdbsql.engine.query.runtime.ordered_rows import merged_ranges
 from exdbsql.engine.query.runtime.ranges import KeyRanges, distinct_rows, row_keys
 from exdbsql.engine.query.runtime.searches import Searcher
 from exdbsql.engine.txn.reads import primary_of
@@ -63,6 +65,8 @@ class IndexReads:
                 return self._unless_null(call, _single(access.key, access.lists))
             case p.RangeAccess():
                 read = self._alternatives if access.alternatives else self._ranges if access.lists else self._range
+                if access.lists and access.is_ordered:
+                    read = self._merged
                 return self._unless_null(read(access), [*_single(access.prefix, access.lists), access.low, access.high])
             case p.SearchAccess():
                 store, operands = module.database.table(self.table), ", ".join(map(value, access.operands))
@@ -147,11 +151,22 @@ class IndexReads:
         flags = f"{access.low_inclusive}, {access.high_inclusive}, {access.nulls}, {self.items}"
         return f"ranges({self.module.reader}, {index}, {self._prefixes(access)}, {low}, {high}, {flags})"
 
-    def _alternatives(self, access: p.RangeAccess) -> str:
+    def _merged(self, access: p.RangeAccess) -> str:
+        prefix = self.module.name("prefix")
+        if access.alternatives:
+            one = self._alternatives(access, f"[{prefix}]")
+        else:
+            low, high = (self._bound(bound, [f"*{prefix}"], access) for bound in (access.low, access.high))
+            flags = f"{access.low_inclusive}, {access.high_inclusive}, {access.reverse}, {access.nulls}"
+            one = self._call("range", access.index, f"{low}, {high}, {flags}")
+        merge = self.module.bind("merged_ranges", partial(merged_ranges, self._index(access), access, self.items))
+        return f"{merge}(map(lambda {prefix}: {one}, {self._prefixes(access)}))"
+
+    def _alternatives(self, access: p.RangeAccess, prefixes: str = "") -> str:
         ranges = KeyRanges(self._index(access), access)
         values = ", ".join((self._listed if test.is_list else self.compiler.value)(test.value) for test in ranges.tests)
         read = self.module.bind("key_ranges", ranges.rows)
-        return f"{read}({self.module.reader}, {self._prefixes(access)}, [{values}], {self.items})"
+        return f"{read}({self.module.reader}, {prefixes or self._prefixes(access)}, [{values}], {self.items})"
 
 
 def _single(key: Sequence[Expr], lists: Sequence[bool]) -> list[Expr]:

@@ -19,6 +19,7 @@ from exdbsql.engine.query.ir.plan import (
     Scan,
     SearchAccess,
     SeekAccess,
+    leading_scan,
     used_rels,
     walk,
 )
@@ -26,7 +27,6 @@ from exdbsql.engine.query.ir.volatility import (
     gives_the_same,
     needs_guard,
 )
-from exdbsql.engine.query.rules.index_order import leading_scan
 from exdbsql.engine.query.runtime.scans import count_in_index, filtered, filtered_by_key, scan_lazily
 
 if TYPE_CHECKING:
@@ -87,7 +87,7 @@ class ScanCompiler:
             return self._searched(plan, access, self._found(plan, frame, demand, items=False), frame)
         elif access is not None:
             found = self._found(plan, frame, demand, items=False)
-        elif demand.count and frame is self.module.root and self.module.reader == "txn":
+        elif demand.count and frame.lines is self.module.root.lines and self.module.reader == "txn":
             found = f"{self.module.bind('scan_lazily', scan_lazily)}(txn, {self.module.store(plan.table)})"
         else:
             found, filters = self._rows_and_filters(plan)
@@ -198,6 +198,8 @@ class ScanCompiler:
         """Rows with their hidden keys behind them."""
         if plan.access is None:
             rows = self._all_keyed_rows(plan.table)
+        elif isinstance(plan.access, RangeAccess) and plan.access.is_ordered:
+            rows = f"(row + (key,) for key, row in {self._found(plan, frame, Demand(), items=True)})"
         else:
             rows = f"[row + (key,) for key, row in {self._found(plan, frame, Demand(), items=True)}]"
             if not used_rels(plan.access):

@@ -89,11 +89,14 @@ class RangeAccess:
     """A forward or backward index range scan. `index` is None for the primary key.
 
     The leading columns equal `prefix`. The next column lies between the bounds. A prefix part flagged in `lists` is a
-    value list, and the result then has no overall order. Without `nulls`, rows with NULL in the next column are
+    value list. Without `nulls`, rows with NULL in the next column are
     omitted. `fields` is as in `ListAccess`.
 
     `alternatives` is an OR of ANDs that narrows the range to several smaller ones. These may hold rows that fail the
     tests and bounds, so the scan's filters decide. With `skips`, each value of the next column gets its own ranges.
+
+    With `is_ordered`, the plan relies on the order of the columns after the prefix, so the ranges of lists are merged.
+    With `nulls_swapped`, `alternatives` gives the NULLs of the next column at the other end than the index does.
     """
 
     index: str | None
@@ -108,6 +111,8 @@ class RangeAccess:
     fields: tuple[int, ...] = ()
     alternatives: tuple[tuple[KeyTest, ...], ...] = ()
     skips: bool = False
+    is_ordered: bool = False
+    nulls_swapped: bool = False
 
 
 @immutable

@@ -197,8 +197,8 @@ class OrderedPath:
     """An index range that returns rows in key order. `RangeAccess.reverse` gives the opposite order.
 
     Attributes:
-        fixed: the leading key parts, which have one value in all rows. It may be NULL.
-        order: the other key parts. There is at least one.
+        fixed: the leading key parts that have one value in all rows. It may be NULL.
+        order: the key parts after the prefix. There is at least one.
         not_null: whether the first part of `order` is not NULL in any row that passes the filters.
     """
 
@@ -209,11 +209,15 @@ class OrderedPath:
     not_null: bool
 
 
-def ordered_path(candidate: Candidate, scan: Scan, statistics: Statistics) -> OrderedPath | None:
-    """The narrowest range of an index, which may be all of it. None if the filters fix the whole key."""
-    match = IndexMatch(candidate, scan, Conditions(scan.rel, scan.filters), statistics, is_ordered=True)
+def ordered_path(candidate: Candidate, scan: Scan, statistics: Statistics, merged: int) -> OrderedPath | None:
+    """The narrowest range of an index, which may be all of it. None if the filters fix the whole key.
+
+    Value lists on the first `merged` key parts give several ranges. These parts are neither fixed nor in order.
+    """
+    match = IndexMatch(candidate, scan, Conditions(scan.rel, scan.filters), statistics, is_ordered=True, merged=merged)
     path, width = match.path(), len(match.prefix)
     if path is None or not isinstance(path.access, RangeAccess):
         return None
     not_null = any(one.rejects_null for one in match.following)
-    return OrderedPath(path, path.access, candidate.keys[:width], candidate.keys[width:], not_null)
+    fixed = tuple(part for part, one in zip(candidate.keys, match.prefix, strict=False) if not one.is_list)
+    return OrderedPath(path, replace(path.access, is_ordered=True), fixed, candidate.keys[width:], not_null)

@@ -4,7 +4,6 @@ The order of the joins stays as it is. `early_stop` has decided the sorts under 
 """
 
 from exdbsql.engine.query.ir.plan import Limit, Plan, Sort, walk
-from exdbsql.engine.query.ir.plan import leading_scan as leading_scan  # noqa: PLC0414
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.ordered_input import OrderedInput
 from exdbsql.engine.query.rules.sort_keys import Demand

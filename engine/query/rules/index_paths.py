@@ -74,13 +74,23 @@ def list_length(condition: Expr, statistics: Statistics) -> float:
 
 
 class IndexMatch:
-    """The restrictions of a scan on one index. With `is_ordered`, the path must keep the order of the key."""
+    """The restrictions of a scan on one index. With `is_ordered`, the path must keep the order of the key.
+
+    The first `merged` key parts may then still have value lists.
+    """
 
     def __init__(
-        self, candidate: Candidate, scan: Scan, conditions: Conditions, statistics: Statistics, *, is_ordered: bool
+        self,
+        candidate: Candidate,
+        scan: Scan,
+        conditions: Conditions,
+        statistics: Statistics,
+        *,
+        is_ordered: bool,
+        merged: int = 0,
     ) -> None:
         self._candidate, self._scan, self._conditions, self._statistics = candidate, scan, conditions, statistics
-        self._is_ordered = is_ordered
+        self._is_ordered, self._merged = is_ordered, merged
         self.prefix: list[Restriction] = []
         self.following: list[Restriction] = []
         for part in candidate.keys:
@@ -92,7 +102,9 @@ class IndexMatch:
             self.prefix.append(min(equal, key=lambda one: (one.is_list, one.field is None)))
 
     def _gives_values(self, one: Restriction) -> bool:
-        return one.op == "==" and not (one.cast or one.padding or (one.is_list and self._is_ordered))
+        return one.op == "==" and not (
+            one.cast or one.padding or (one.is_list and self._is_ordered and len(self.prefix) >= self._merged)
+        )
 
     def path(self) -> Path | None:
         """The path, or None if it would read the whole table and its order is not wanted."""

@@ -14,7 +14,14 @@ from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.rules import join_order
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.estimates import estimate
-from exdbsql.engine.query.rules.ordered_scans import cheapest, cost_of_reading, cost_of_sorting, growth, ordered_scans
+from exdbsql.engine.query.rules.ordered_scans import (
+    cheapest,
+    cost_of_reading,
+    cost_of_sorting,
+    growth,
+    is_surely_best,
+    ordered_scans,
+)
 from exdbsql.engine.query.rules.sort_keys import Demand, Presorted
 from exdbsql.schema.base.recursion import recursive
 
@@ -28,11 +35,11 @@ def by_index(
         return None
     if stream is scan and not demand.is_grouped:
         for one in scans:
-            if one.width == len(keys) and not one.scan.filters:  # It reads only the rows that it returns.
+            if one.width == len(keys) and is_surely_best(one, statistics):
                 return Presorted(one.scan, one.width), 0.0
     scale = growth(scan, statistics)
     rows = estimate(stream, statistics) * scale
-    best, share, cost = cheapest(scans, len(keys), rows, demand, statistics)
+    best, share, cost = cheapest(scans, keys, rows, demand, statistics)
     sorting = cost_of_sorting(rows, demand)
     if stream is scan or demand.rows is None:
         if scan is not leading_relation(stream) or cost >= cost_of_reading(scan, statistics) + sorting:

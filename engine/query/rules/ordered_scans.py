@@ -1,8 +1,10 @@
 """Finds the index range that returns the rows of a table in the order of some sort keys, and prices it.
 
 After the key parts that conditions fix, the index must match the leading sort keys in sequence. Directions must all
-agree or all be reversed, and any NULLs must be at the same end. After a unique key, all sort keys of the same table
-match.
+agree or all be reversed. After a unique key, all sort keys of the same table match.
+
+The NULLs of the first sort key are read separately if the index has them at the other end. Those of later keys must be
+at the right end. Value lists on earlier key parts give several ranges, which are merged.
 """
 
 from __future__ import annotations
@@ -12,15 +14,18 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.ir.plan import Scan, SortKey, used_rels
+from exdbsql.engine.query.ir.expressions import IsNull, null
+from exdbsql.engine.query.ir.plan import KeyTest, RangeAccess, Scan, SortKey, used_rels
 from exdbsql.engine.query.rules import join_costs
-from exdbsql.engine.query.rules.access_paths import SOME_ROWS, OrderedPath, best_path, ordered_path
+from exdbsql.engine.query.rules.access_paths import SOME_ROWS, OrderedPath, Path, best_path, counted, ordered_path
 from exdbsql.engine.query.rules.candidate_indexes import candidate_indexes, distinct_values
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.sort_keys import Demand
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 _SORT_ROW: Final = 25.0
 _TOP_ROW: Final = 3.0
+_MERGED_ROW: Final = 60.0
 
 
 class OrderedScan(NamedTuple):
@@ -42,19 +47,20 @@ class Priced(NamedTuple):
 
 def ordered_scans(scan: Scan, keys: Sequence[SortKey], statistics: Statistics) -> Iterator[OrderedScan]:
     """A scan for each index that gives the order of at least the first key."""
-    if scan.access is not None or scan.keyed:
+    if scan.access is not None:
         return
     for candidate in candidate_indexes(scan, statistics, scan.filters):
-        if any(part.is_same(keys[0].expr) for part in candidate.keys):
-            found = ordered_path(candidate, scan, statistics)
+        first = next((at for at, part in enumerate(candidate.keys) if part.is_same(keys[0].expr)), None)
+        if first is not None:
+            found = ordered_path(candidate, scan, statistics, first)
             if found and (matched := _matched(scan, found, keys)):
                 yield matched
 
 
 def _matched(scan: Scan, found: OrderedPath, keys: Sequence[SortKey]) -> OrderedScan | None:
     candidate = found.path.candidate
-    is_unique = candidate.unique and not any(part.expr.nullable for part in candidate.keys)
-    reverse, parts, width = False, 0, 0
+    is_unique = candidate.unique and not found.access.lists and not any(part.expr.nullable for part in candidate.keys)
+    access, parts, width = found.access, 0, 0
     for key in keys:
         is_decided = parts == len(found.order) and is_unique and used_rels(key.expr) == {scan.rel}
         if not is_decided and not any(part.is_same(key.expr) for part in found.fixed):
@@ -62,31 +68,57 @@ def _matched(scan: Scan, found: OrderedPath, keys: Sequence[SortKey]) -> Ordered
                 break
             turned = part.descending is not key.descending
             has_nulls = part.expr.nullable and (parts > 0 or not found.not_null)
-            if (parts and turned is not reverse) or (has_nulls and (part.nulls_first != turned) != key.nulls_first):
+            has_misplaced_nulls = has_nulls and (part.nulls_first != turned) != key.nulls_first
+            if not parts:
+                access = replace(_with_nulls_swapped(access) if has_misplaced_nulls else access, reverse=turned)
+            elif turned is not access.reverse or has_misplaced_nulls:
                 break
-            reverse, parts = turned, parts + 1
+            parts += 1
         width += 1
-    if not parts:
-        return None
-    access = replace(found.access, reverse=reverse)
-    return OrderedScan(scan.by(access, found.path.ensured), found, width, len(found.fixed) + parts)
+    return OrderedScan(scan.by(access, found.path.ensured), found, width, len(access.prefix) + parts) if parts else None
 
 
-def cheapest(scans: Sequence[OrderedScan], width: int, rows: float, demand: Demand, statistics: Statistics) -> Priced:
-    """The best scan to lead a stream of `rows` rows that must be sorted by `width` keys."""
+def _with_nulls_swapped(access: RangeAccess) -> RangeAccess:
+    both = tuple((KeyTest(len(access.prefix), op, null()),) for op in ("IS", "IS NOT"))
+    return replace(access, alternatives=access.alternatives or both, nulls_swapped=True)
+
+
+def is_surely_best(found: OrderedScan, statistics: Statistics) -> bool:
+    """Whether no other path reads fewer rows, whatever the values are. The plan then needs no counts of its own."""
+    scan, path = found.scan, found.range.path
+    if found.range.access.lists or not scan.filters:
+        return not found.range.access.lists
+    best = best_path(replace(scan, access=None, filters=(*scan.ensured, *scan.filters), ensured=()), statistics)
+    return best is not None and best.access == path.access
+
+
+def cheapest(
+    scans: Sequence[OrderedScan], keys: Sequence[SortKey], rows: float, demand: Demand, statistics: Statistics
+) -> Priced:
+    """The best scan to lead a stream of `rows` rows that must be sorted by `keys`."""
 
     def priced(found: OrderedScan) -> Priced:
-        path, scan = found.range.path, found.scan
+        scan, path = found.scan, _counted(found.range.path, found.scan, statistics)
         share = 1.0 if demand.rows is None else demand.rows / rows
-        has_ties = found.width < width or demand.is_grouped
+        has_ties = found.width < len(keys) or demand.is_grouped
         if has_ties:
             ties = statistics.row_count(scan.table) / distinct_values(path.candidate, found.parts, scan, statistics)
             share += ties / max(1.0, path.rows)
+            if found.width == 1 and keys[0].nulls_first and keys[0].expr.nullable and not found.range.not_null:
+                share += statistics.share(replace(scan, filters=(IsNull(BOOLEAN, False, keys[0].expr, False),)))
         share = min(1.0, share)
         reading = path.rows * (join_costs.SEEK_ROW + join_costs.FILTER * len(scan.filters))
-        return Priced(found, share, path.startup + share * (reading + has_ties * rows * _SORT_ROW))
+        startup = path.startup
+        if found.range.access.lists:  # Each range reads a first batch.
+            startup, reading = 3 * startup, reading + path.rows * _MERGED_ROW
+        return Priced(found, share, startup + share * (reading + has_ties * rows * _SORT_ROW))
 
     return min(map(priced, scans), key=attrgetter("cost"))
+
+
+def _counted(path: Path, scan: Scan, statistics: Statistics) -> Path:
+    is_needed = (path.used or path.candidate.is_partial) and statistics.row_count(scan.table) >= SOME_ROWS
+    return counted(path, scan, statistics) if is_needed else path
 
 
 def growth(scan: Scan, statistics: Statistics) -> float:
@@ -98,6 +130,7 @@ def cost_of_reading(scan: Scan, statistics: Statistics) -> float:
     """The cost of all rows of a scan, in any order."""
     tests = join_costs.FILTER * len(scan.filters)
     if scan.filters and (path := best_path(scan, statistics)):
+        path = _counted(path, scan, statistics)
         return path.cost + path.rows * tests
     return max(SOME_ROWS, statistics.row_count(scan.table)) * (join_costs.ROW + tests)
 

@@ -7,7 +7,9 @@ from itertools import chain, groupby, islice
 from operator import itemgetter
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.ir.plan import RangeAccess
 from exdbsql.engine.query.runtime.ordering import Key, first_rows, sorted_rows
 from exdbsql.schema.base.preemption import yielding
 
@@ -31,6 +33,17 @@ def sorted_incrementally(rows: Iterable[Row], keys: Sequence[Key], presorted: in
 def merged(keys: Sequence[Key], sources: Iterable[Iterable[Row]]) -> Iterable[Row]:
     """The rows of several sources that are ordered by `keys`, in that order."""
     return yielding(merge(*sources, key=cmp_to_key(partial(_compare, keys))))
+
+
+def merged_ranges(index: Index, access: RangeAccess, items: bool, ranges: Iterable[Iterable[Any]]) -> Iterable[Any]:
+    """The rows, or items, of the ordered ranges behind several prefixes, in the order of the other key parts."""
+    order, first, keys = index.order, len(access.prefix), []
+    for at in range(first, order.width):
+        descending = order.descending[at] != access.reverse
+        nulls_are_low = order.nulls[at].is_low != (access.nulls_swapped and at == first)
+        keys.append((at, descending, nulls_are_low != descending))
+    comparable, value_of = cmp_to_key(partial(_compare, keys)), index.value_of
+    return yielding(merge(*yielding(ranges), key=lambda row: comparable(value_of(row[1] if items else row))))
 
 
 def _compare(keys: Sequence[Key], left: Row, right: Row) -> int:

@@ -121,7 +121,8 @@ class KeyRanges:
     def _cut(self, prefix: Part, boxes: list[Box]) -> Iterator[Span]:
         at, order = len(prefix), self._index.order
         segments = _segments(boxes, at)
-        if segments and order.nulls[at].is_low and segments[-1][0] == NULL:
+        is_swapped = self._access.nulls_swapped and at == len(self._access.prefix)
+        if segments and order.nulls[at].is_low != is_swapped and segments[-1][0] == NULL:
             segments.insert(0, segments.pop())
         if self._access.reverse is not order.descending[at]:
             segments.reverse()
