@@ -10,7 +10,7 @@
 
 The statement gets one plan variant for each combination of answers. As in PostgreSQL, an operand that a constant makes
 needless is not evaluated. A condition may lose the difference between FALSE and NULL, but a value must keep it. The
-select list is left alone, because it decides no access path.
+select list is left alone, because it decides no access path. So is a clause with a locking subquery.
 """
 
 from __future__ import annotations
@@ -37,6 +37,7 @@ from exdbsql.engine.query.ir.expressions import (
     true,
 )
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Project, Sort, provided_rels, rewrite, used_rels, walk
+from exdbsql.engine.query.ir.volatility import locks_rows
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
@@ -59,8 +60,8 @@ def _changed(statistics: Statistics, node: Plan) -> Plan:
         return _sort(node, statistics)
     if not isinstance(node, (Filter, Join)):
         return node
-    parts = [_condition(one, statistics) for one in node.conditions]
-    if all(map(is_, parts, node.conditions)) or not provided_rels(node):
+    parts = [simplified(one, statistics) for one in node.conditions]
+    if all(map(is_, parts, node.conditions)) or not provided_rels(node) or locks_rows(node.conditions):
         return node
     kept = tuple(one for part in parts for one in conjuncts(part) if one != _TRUE)
     if not kept and isinstance(node, Filter):
@@ -69,7 +70,7 @@ def _changed(statistics: Statistics, node: Plan) -> Plan:
 
 
 @recursive
-def _condition(expr: Expr, statistics: Statistics) -> Expr:
+def simplified(expr: Expr, statistics: Statistics) -> Expr:
     """A condition that is TRUE for the same rows."""
     if isinstance(expr, Const):
         return expr
@@ -82,7 +83,7 @@ def _condition(expr: Expr, statistics: Statistics) -> Expr:
             return _logical(expr, statistics)
         case IsTruth(value=True, negated=False) | Coalesce(args=(_, Const(value=False))):
             arg = expr.arg if isinstance(expr, IsTruth) else expr.args[0]
-            return expr if (inner := _condition(arg, statistics)) is arg else inner
+            return expr if (inner := simplified(arg, statistics)) is arg else inner
         case Not(arg=Logical(op=op, args=args)) if not all(map(used_rels, args)):
             negated = tuple(map(_negated, args))
             simpler = Logical(BOOLEAN, expr.nullable, "and" if op == "or" else "or", negated)
@@ -94,13 +95,13 @@ def _condition(expr: Expr, statistics: Statistics) -> Expr:
             return IsNull(BOOLEAN, False, column, True) if column.nullable else _TRUE
         case _ if not classes.isdisjoint(_CHOICES):
             simpler = _value(expr, statistics)
-    return expr if simpler is expr else _condition(simpler, statistics)
+    return expr if simpler is expr else simplified(simpler, statistics)
 
 
 def _logical(expr: Logical, statistics: Statistics) -> Expr:
     args = []
     for arg in expr.args:
-        simpler = _condition(arg, statistics)
+        simpler = simplified(arg, statistics)
         if not isinstance(simpler, Const):
             args.append(simpler)
         elif bool(simpler.value) is (expr.op == "or"):
@@ -161,7 +162,7 @@ def _sort(sort: Sort, statistics: Statistics) -> Plan:
     for key in sort.keys:
         if type(exprs[key.index]) is not Column:
             exprs[key.index] = _value(exprs[key.index], statistics)
-    if all(map(is_, exprs, project.exprs)):
+    if all(map(is_, exprs, project.exprs)) or locks_rows(project.exprs):
         return sort
     keys = tuple(
         replace(key, nullable=key.nullable and exprs[key.index].nullable)

@@ -19,7 +19,7 @@ from collections.abc import Set as AbstractSet
 from dataclasses import replace
 from typing import Any
 
-from exdbsql.engine.query.ir.expressions import Column, Compare, Const, Expr, InList
+from exdbsql.engine.query.ir.expressions import Column, Compare, Const, Expr, InList, conjuncts, true
 from exdbsql.engine.query.ir.plan import (
     CHILD_FIELDS,
     Cut,
@@ -28,7 +28,6 @@ from exdbsql.engine.query.ir.plan import (
     Filter,
     Join,
     Limit,
-    OneRow,
     Plan,
     Project,
     Scan,
@@ -43,9 +42,9 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import has_effects, is_volatile, may_move, needs_guard
-from exdbsql.engine.query.rules import constant_conditions
 from exdbsql.engine.query.rules.access_paths import paths
 from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.engine.query.rules.constant_conditions import simplified
 from exdbsql.engine.query.rules.flatten import MOST_COPIED_NODES
 from exdbsql.engine.query.rules.group_conditions import may_fail_by_row, selects_whole_groups
 from exdbsql.engine.query.rules.implied_conditions import guaranteed, implied
@@ -246,11 +245,10 @@ class _Mover:
 
 def _with_constants(stream: Plan, condition: Expr, statistics: Statistics) -> Plan:
     """Apply a condition in which constant outputs, such as the tag of a UNION branch, may decide some parts."""
-    simpler = constant_conditions.apply(Filter(Derived(0, OneRow(), "", 0), (condition,)), statistics)
-    for part in simpler.conditions if isinstance(simpler, Filter) else ():
+    for part in conjuncts(simplified(condition, statistics)):
         if used_rels(part) & provided_rels(stream):
             stream = push(stream, [part])
-        else:
+        elif part != true():
             stream = Filter(stream, (part,), is_one_time=True)
     return stream
 

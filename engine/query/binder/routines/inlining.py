@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from copy import copy
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.ir.expressions import Call, Clock, Compare, Const, Expr, Not
-from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.query.ir.expressions import Call, Clock, Compare, Const, Expr, Not, null
+from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.ir.volatility import called_routines, differs_per_call, needs_session
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
@@ -62,7 +62,7 @@ def inlined(binder: ExpressionBinder, call: RoutineCall, args: Sequence[Expr]) -
         body = operators.assigned(context, node, body, result, "")
     except DatabaseError:
         return None
-    if not (_keeps_volatility(routine, body) and _uses_each_safely(routine, body, args)):
+    if not (_keeps_volatility(routine, body, args) and _uses_each_safely(routine, body, args)):
         return None
     outer.requirements += context.requirements
     return body
@@ -83,8 +83,10 @@ def _only_expression(routine: Routine) -> tuple[str, syntax.Expression] | None:
     return statements[0].text, value
 
 
-def _keeps_volatility(routine: Routine, body: Expr) -> bool:
-    """Whether the body is at most as volatile as declared. Its arguments count too, which only costs an inlining."""
+def _keeps_volatility(routine: Routine, body: Expr, args: Sequence[Expr]) -> bool:
+    """Whether the body is at most as volatile as declared. Volatile arguments count too, which only costs an inlining."""
+    stable = {id(arg) for arg in args if not differs_per_call(arg)}
+    body = rewrite(body, lambda part: null() if id(part) in stable else None)
     if routine.volatility == "immutable":
         is_stable = any(map(_reads_transaction, walk(body)))
         return not is_stable and all(one.volatility == "immutable" for one in called_routines(body))

@@ -26,6 +26,8 @@ CREATE VIEW numbered AS SELECT *, row_number() OVER (PARTITION BY post_id ORDER 
 CREATE VIEW mixed AS SELECT 'post' AS kind, id FROM post UNION ALL SELECT 'reply', id FROM reply;
 CREATE VIEW barrier WITH (security_barrier) AS SELECT * FROM post WHERE title <> 'p3';
 CREATE FUNCTION after(low integer) RETURNS SETOF post LANGUAGE sql STABLE AS 'SELECT * FROM post WHERE id > low';
+CREATE FUNCTION same(a integer, b integer) RETURNS boolean LANGUAGE sql IMMUTABLE AS 'SELECT a = b';
+CREATE FUNCTION seven() RETURNS integer LANGUAGE plpgsql STABLE AS 'BEGIN RETURN 7; END';
 """
 ANSWERS = {
     "SELECT title FROM joined WHERE id = 14": ["p7"],
@@ -48,6 +50,7 @@ ANSWERS = {
     "SELECT id FROM (SELECT id FROM post INTERSECT SELECT id FROM reply) q WHERE id = 7": [7],
     "SELECT g FROM (SELECT id, generate_series(1, 2) AS g FROM post) q WHERE id = 7": [1, 2],
     "SELECT title FROM barrier WHERE id IN (3, 7)": ["p7"],
+    "SELECT id FROM post WHERE same(id, seven())": [7],
     "SELECT id FROM after(7) ORDER BY id LIMIT 1": [8],
     "SELECT title FROM post p FULL JOIN reply r ON p.id = post_id WHERE r.id = ANY ('{14}')": ["p7"],
     "SELECT title FROM post FULL JOIN reply USING (id) WHERE id = 7": ["p7"],
