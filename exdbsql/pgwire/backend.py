@@ -18,6 +18,14 @@ def message(kind: bytes, body: bytes = b"") -> bytes:
     return kind + INT32.pack(len(body) + 4) + body
 
 
+def messages(kind: bytes, bodies: list[bytes]) -> bytes:
+    """Like `message`, for several bodies."""
+    lengths, parts = list(map(len, bodies)), bodies * 2
+    headers = {length: kind + INT32.pack(length + 4) for length in set(lengths)}
+    parts[::2], parts[1::2] = map(headers.__getitem__, lengths), bodies
+    return b"".join(parts)
+
+
 PARSE_COMPLETE: Final = message(b"1")
 BIND_COMPLETE: Final = message(b"2")
 CLOSE_COMPLETE: Final = message(b"3")

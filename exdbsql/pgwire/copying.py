@@ -64,12 +64,12 @@ class Copying:
         self._output.buffer += backend.copy_response(width, is_from=copy.is_from, is_binary=copy.options.is_binary)
         return opened
 
-    def _add_records(self, outgoing: CopyOut, records: Iterator[bytes]) -> bool:
+    def _add_records(self, outgoing: CopyOut, records: Iterator[list[bytes]]) -> bool:
         """Add a chunk to the output. Return whether the COPY is complete."""
         buffer, streams = self._output.buffer, self._session.streams
         streams.check_sending()
-        for record in records:
-            buffer += backend.message(b"d", record)
+        for batch in records:
+            buffer += backend.messages(b"d", batch)
             if len(buffer) >= CHUNK_BYTES:
                 return False
         streams.end_sending(self._session.last_query)

@@ -5,15 +5,17 @@ from functools import partial
 from struct import Struct
 from typing import Any, Final
 
+from exdbsql.common.binary_rows import encode_rows, field_encoder
 from exdbsql.common.binary_values import INT16, INT32, NULL, binary_codec
 from exdbsql.common.result import ColumnInfo, Row
 from exdbsql.engine.query.catalog.oids import type_modifier, type_oid
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.frontend import binary_flags
-from exdbsql.pgwire.row_batches import Writer, row_writer
+from exdbsql.pgwire.row_batches import MANY_ROWS, Writer, row_writer
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.value_size import rows_fit
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 
 CHUNK_BYTES: Final = 256 * 1024
@@ -25,6 +27,7 @@ _COPIES: Final = 3
 _INTERPRETED_ROWS: Final = 50
 """A format generates its encoder after so many rows. Most statements are too rare or too small to repay that."""
 
+_BATCH_ROWS: Final = 400
 _MAX_GENERATED_COLUMNS: Final = 200
 _FIELD: Final = Struct("!IhIhih")
 _ROW_HEADER: Final = Struct("!cih")
@@ -51,7 +54,8 @@ class RowFormat:
         style: DateStyle,
         check_room: Callable[[int], None],
     ) -> None:
-        self._style, self._check_room = style, check_room
+        self._style, self._check_room, self._encoding = style, check_room, encoding
+        self._kinds: list[SqlType] = []
         self._encoders: list[Callable[[Any], bytes]] = []
         self._text_types: list[SqlType | None] = []
         fields = [INT16.pack(len(columns))]
@@ -61,6 +65,7 @@ class RowFormat:
             fields.append(backend.string(column.name, encoding))
             fields.append(_FIELD.pack(*(column.origin or (0, 0)), oid, _width(kind), type_modifier(kind), is_binary))
             self._encoders.append(binary_codec(kind, encoding).encode if is_binary else _text_encoder(kind, encoding))
+            self._kinds.append(kind)
             self._text_types.append(None if is_binary else kind)
         self.description = backend.message(b"T", b"".join(fields))
         self.write: Writer = self._in_style(self._interpret)
@@ -73,10 +78,24 @@ class RowFormat:
         if size > CHUNK_BYTES:
             self._check_room(_COPIES * size)
 
+    def _write_batches(self, out: bytearray, rows: Sequence[Row], start: int, end: int, limit_bytes: int) -> int:
+        """Like `write`, column by column. It stops before wide rows and before the last few."""
+        pairs = zip(self._kinds, self._text_types, strict=True)
+        encoders = [field_encoder(kind, self._encoding, is_binary=text is None) for kind, text in pairs]
+        while end - start >= MANY_ROWS and len(out) < limit_bytes:
+            batch = rows[start : min(end, start + _BATCH_ROWS)]
+            if not rows_fit(batch, CHUNK_BYTES):
+                break
+            out += backend.messages(b"D", encode_rows(encoders, batch))
+            start += len(batch)
+        return start
+
     def _interpret(self, out: bytearray, rows: Sequence[Row], start: int, end: int, limit_bytes: int) -> int:
         self._written += end - start
         if self._written > _INTERPRETED_ROWS and 0 < len(self._encoders) <= _MAX_GENERATED_COLUMNS:
-            self.write = self._in_style(row_writer(self._text_types, self._encoders, self._check_size))
+            self.write = self._in_style(
+                row_writer(self._text_types, self._encoders, self._check_size, self._write_batches)
+            )
             return self.write(out, rows, start, end, limit_bytes)
         encoders, length, header, count = self._encoders, INT32.pack, _ROW_HEADER.pack, len(self._encoders)
         for position in range(start, end):

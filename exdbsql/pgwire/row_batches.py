@@ -16,6 +16,7 @@ from exdbsql.schema.types.sql_types import SqlType
 
 Writer = Callable[[bytearray, Sequence[Row], int, int, int], int]
 
+MANY_ROWS: Final = 128
 _BYTES: Final = "latin-1"
 _GENERAL: Final = "{v} = {encode}({v}).decode(BYTES)"
 _INTEGER: Final = "{v} = repr({v})"
@@ -47,16 +48,20 @@ _NAMES: Final = {
 
 
 def row_writer(
-    text_types: Sequence[SqlType | None], encoders: Sequence[Callable[[Any], bytes]], check_size: Callable[[int], None]
+    text_types: Sequence[SqlType | None],
+    encoders: Sequence[Callable[[Any], bytes]],
+    check_size: Callable[[int], None],
+    write_batches: Writer,
 ) -> Writer:
     """The `RowFormat.write` for rows of one or more columns.
 
     Args:
         text_types: the type of each column, or None for a column in binary format.
         check_size: is called with the bytes that a row has so far, after each long value.
+        write_batches: writes what it can of `MANY_ROWS` or more.
     """
     formats = [kind and kind.format for kind in text_types]
-    return _generate(tuple(map(_conversion, text_types)))(check_size, *encoders, *formats)
+    return _generate(tuple(map(_conversion, text_types)))(check_size, write_batches, *encoders, *formats)
 
 
 def _conversion(kind: SqlType | None) -> str:
@@ -79,8 +84,9 @@ def _generate(conversions: tuple[str, ...]) -> Callable[..., Writer]:
         return "".join(pattern.format(n) + ", " for n in numbers)
 
     lines = [
-        f"def make(check_size, {each('encode{}')}{each('format{}')}):",
+        f"def make(check_size, write_batches, {each('encode{}')}{each('format{}')}):",
         " def write(out, rows, start, end, limit_bytes):",
+        f"  if end - start >= {MANY_ROWS}: start = write_batches(out, rows, start, end, limit_bytes)",
         "  parts = []; room = limit_bytes - len(out)",
         "  for at in range(start, end):",
         f"   {each('v{}')} = rows[at]; total = {4 * len(numbers) + 6}",

@@ -57,13 +57,13 @@ def write(node: Any) -> str:
         return checked_join("", _pieces(node))
 
 
-_SCALAR_WRITERS: Final[dict[type, Callable[[Any], str]]] = {
+SCALAR_WRITERS: Final[dict[type, Callable[[Any], str]]] = {
     str: _quoted,
     int: repr,
     Decimal: format_numeric,
     **dict.fromkeys((bool, type(None)), {True: "true", False: "false", None: "null"}.__getitem__),
 }
-_SCALARS: Final = frozenset(_SCALAR_WRITERS)
+_SCALARS: Final = frozenset(SCALAR_WRITERS)
 _FEW_MEMBERS: Final = 12
 
 
@@ -71,7 +71,7 @@ def write_members(keys: Collection[str], nodes: Collection[Any]) -> str:
     """Like `write`, for the keys and members of an object. Setting up the encoder takes longer than a few scalars."""
     if len(nodes) <= _FEW_MEMBERS and _SCALARS.issuperset(map(type, nodes)):
         try:
-            parts = [f"{_quoted(key)}: {_SCALAR_WRITERS[type(node)](node)}" for key, node in zip(keys, nodes)]  # noqa: B905
+            parts = [f"{_quoted(key)}: {SCALAR_WRITERS[type(node)](node)}" for key, node in zip(keys, nodes)]  # noqa: B905
         except ValueError:  # an int of very many digits
             pass
         else:

@@ -4,9 +4,10 @@ import struct
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final
 
-from exdbsql.common.binary_values import INT16, INT32, NULL, binary_codec
+from exdbsql.common.binary_rows import encode_rows, field_encoder
+from exdbsql.common.binary_values import INT16, INT32, binary_codec
 from exdbsql.common.result import Row
-from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -15,16 +16,15 @@ _HEADER: Final = struct.Struct("!11sHHI")
 """Signature, critical flags, other flags, and the length of the extension area."""
 
 
-def binary_records(kinds: Sequence[SqlType], rows: Iterable[Row], encoding: str) -> Iterator[bytes]:
-    """The rows and the trailer. The header is part of the first record, where clients expect it."""
-    encoders = [binary_codec(kind, encoding).encode for kind in kinds]
-    header, count = _HEADER.pack(_SIGNATURE, 0, 0, 0), INT16.pack(len(kinds))
-    for row in yielding(rows):
-        pairs = zip(encoders, row, strict=True)
-        fields = [NULL if value is None else INT32.pack(len(data := encode(value))) + data for encode, value in pairs]
-        yield header + count + b"".join(fields)
-        header = b""
-    yield header + INT16.pack(-1)
+def binary_records(kinds: Sequence[SqlType], batches: Iterable[Sequence[Row]], encoding: str) -> Iterator[list[bytes]]:
+    """The rows of each batch, and the trailer. The header is part of the first record, where clients expect it."""
+    encoders = [field_encoder(kind, encoding, is_binary=True) for kind in kinds]
+    header = _HEADER.pack(_SIGNATURE, 0, 0, 0)
+    for rows in batches:
+        records = encode_rows(encoders, rows)
+        records[0], header = header + records[0], b""
+        yield records
+    yield [header + INT16.pack(-1)]
 
 
 class BinaryReader:

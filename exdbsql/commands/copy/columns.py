@@ -110,13 +110,3 @@ def read_column(read: ReadColumn, fields: Fields) -> Sequence[Any]:
         return read(fields)  # type: ignore[arg-type]  # there is no None
     values = iter(read([field for field in fields if field is not None]))
     return [None if field is None else next(values) for field in fields]
-
-
-def format_column(kind: SqlType, values: Sequence[Any]) -> Fields:
-    """The texts of a column's values."""
-    write = str if kind.is_integer else None if kind in (TEXT, VARCHAR) else kind.format
-    if write is None:
-        return values
-    if None not in values:
-        return list(map(write, values))
-    return [None if value is None else write(value) for value in values]

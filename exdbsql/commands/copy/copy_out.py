@@ -44,10 +44,10 @@ class CopyOut:
         self._chunks = writer.chunks(self._rows.batches())
         self._records = writer.records(self._rows.batches())
 
-    def records(self) -> Iterator[bytes]:
-        """The output row by row, as an alternative to `read`."""
+    def records(self) -> Iterator[list[bytes]]:
+        """The output in batches of rows, as an alternative to `read`."""
         if self._header:
-            yield self._header
+            yield [self._header]
         yield from self._records
 
     def read(self) -> bytes:

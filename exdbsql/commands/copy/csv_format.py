@@ -7,7 +7,6 @@ import io
 import re
 from collections.abc import Callable, Sequence
 
-from exdbsql.commands.copy.columns import Fields
 from exdbsql.commands.copy.options import EVERY, CopyOptions
 from exdbsql.commands.copy.records import END_OF_DATA
 from exdbsql.schema import sqlstate as states
@@ -83,26 +82,24 @@ def quick_reader(options: CopyOptions) -> Callable[[str], list[list[str]] | None
     return read
 
 
-def csv_writer(options: CopyOptions, name: str, *, alone: bool) -> Callable[[Fields], Sequence[str]]:
-    """A function that writes the fields of the column `name`; `alone`: it is the only one."""
+def csv_writer(options: CopyOptions, name: str, *, alone: bool) -> Callable[[Sequence[str]], Sequence[str]]:
+    """A function that quotes the texts of the column `name`; `alone`: it is the only one."""
     quote, escape, null = options.quote, options.escape, options.null
     always = options.force_quote == EVERY or name in options.force_quote
     # Without quotes, U+FEFF at the start of the output would be read back as a byte order mark.
-    special = re.compile("[" + re.escape(f"{options.delimiter}{quote}\ufeff\r\n") + "]")
-    escaped = {ord(quote): escape + quote, ord(escape): escape + escape}
+    special = f"{options.delimiter}{quote}\ufeff\r\n"
+    search = re.compile(f"[{re.escape(special)}]").search
+    reserved = (null, END_OF_DATA) if alone else (null,)
 
-    plain = not always and not alone
-
-    def write(fields: Fields) -> Sequence[str]:
-        if plain and None not in fields and null not in fields and not special.search("".join(fields)):  # type: ignore[arg-type]
-            return fields  # type: ignore[return-value]  # there is no None
+    def write(fields: Sequence[str]) -> Sequence[str]:
+        if not (always or any(map(fields.__contains__, reserved)) or any(map("".join(fields).__contains__, special))):
+            return fields
+        inner = fields if escape == quote else [field.replace(escape, escape + escape) for field in fields]
         return [
-            null
-            if field is None
-            else f"{quote}{field.translate(escaped)}{quote}"
-            if always or field == null or special.search(field) or (alone and field == END_OF_DATA)
+            f"{quote}{text.replace(quote, escape + quote)}{quote}"
+            if always or quote in field or field in reserved or search(field)
             else field
-            for field in fields
+            for field, text in zip(fields, inner, strict=True)
         ]
 
     return write

@@ -6,7 +6,6 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from exdbsql.commands.copy.columns import Fields
 from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError
@@ -73,18 +72,16 @@ def invalid_bytes(encoding: str, error: UnicodeDecodeError) -> DataError:
     )
 
 
-def text_writer(options: CopyOptions) -> Callable[[Fields], Sequence[str]]:
-    """A function that writes the fields of one column."""
+def text_writer(options: CopyOptions) -> Callable[[Sequence[str]], Sequence[str]]:
+    """A function that escapes the texts of one column."""
     table = {ord(options.delimiter): "\\" + options.delimiter} | _WRITTEN
     table[0xFEFF] = "\\\ufeff"  # unescaped at the start of the output, it would be read back as a byte order mark
-    special = re.compile("[" + re.escape("".join(map(chr, table))) + "]")
-    null = options.null
+    special = "\\" + "".join(map(chr, table)).replace("\\", "")  # the backslash first, because each escape adds one
 
-    def write(fields: Fields) -> Sequence[str]:
-        if None not in fields and not special.search("".join(fields)):  # type: ignore[arg-type]  # there is no None
-            return fields  # type: ignore[return-value]
-        return [
-            null if field is None else field.translate(table) if special.search(field) else field for field in fields
-        ]
+    def write(fields: Sequence[str]) -> Sequence[str]:
+        for character in filter("".join(fields).__contains__, special):
+            escaped = table[ord(character)]
+            fields = [field.replace(character, escaped) for field in fields]
+        return fields
 
     return write

@@ -5,14 +5,14 @@ from __future__ import annotations
 import codecs
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import chain, islice
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.commands.copy.binary_format import binary_records
-from exdbsql.commands.copy.columns import format_column
 from exdbsql.commands.copy.csv_format import csv_writer
 from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.text_format import text_writer
+from exdbsql.common.text_columns import around_nulls, text_column
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
@@ -47,6 +47,7 @@ class RowWriter:
         self._date_style = date_style.current.get()
         self._options = options
         self._encoder = codecs.getincrementalencoder(options.encoding)()  # writes a mark of byte order once
+        self._is_utf8 = codecs.lookup(options.encoding).name == "utf-8"
         alone = len(names) == 1
         self._writers = [
             csv_writer(options, name, alone=alone) if options.is_csv else text_writer(options) for name in names
@@ -64,19 +65,22 @@ class RowWriter:
     def chunks(self, batches: Batches) -> Iterator[bytes]:
         """The text of the rows, in parts of bounded numbers of rows."""
         if self._options.is_binary:
-            records = self.records(batches)
-            yield from iter(lambda: b"".join(islice(records, ROWS_AT_ONCE)), b"")
-            return
-        yield from map(self.text, _in_parts(batches))
+            return map(b"".join, self.records(batches))
+        return map(self.text, _in_parts(batches))
 
-    def records(self, batches: Batches) -> Iterator[bytes]:
-        """The output row by row."""
+    def records(self, batches: Batches) -> Iterator[list[bytes]]:
+        """Like `chunks`, with each part split into its rows."""
         if self._options.is_binary:
-            yield from binary_records(self._kinds, chain.from_iterable(batches), self._options.encoding)
-            return
-        for rows in _in_parts(batches):
-            for line in self._lines(rows):
-                yield self._encoded(line + "\n")
+            return binary_records(self._kinds, _in_parts(batches), self._options.encoding)
+        return map(self._text_records, _in_parts(batches))
+
+    def _text_records(self, rows: Sequence[tuple[Any, ...]]) -> list[bytes]:
+        lines = list(self._lines(rows))
+        if self._is_utf8:
+            records = self._encoded("\n".join(lines) + "\n").splitlines(keepends=True)
+            if len(records) == len(lines):  # A quoted field can contain a line break.
+                return records
+        return [self._encoded(line + "\n") for line in lines]
 
     def text(self, rows: Sequence[tuple[Any, ...]]) -> bytes:
         """The text of some rows.
@@ -90,10 +94,13 @@ class RowWriter:
         if not self._names:
             return iter([""] * len(rows))
         columns = [
-            write(self._date_style.run(format_column, kind, values))
-            for kind, write, values in zip(self._kinds, self._writers, zip(*rows, strict=True), strict=True)
+            self._date_style.run(around_nulls, partial(self._fields, at), values, self._options.null)
+            for at, values in enumerate(zip(*rows, strict=True))
         ]
         return map(self._options.delimiter.join, zip(*columns, strict=True))
+
+    def _fields(self, column: int, values: Sequence[Any]) -> Sequence[str]:
+        return self._writers[column](text_column(self._kinds[column], values))
 
     def _encoded(self, text: str) -> bytes:
         try:

@@ -94,7 +94,7 @@ def test_binary_copy(pg):
 
 
 def test_binary_copy_data_may_be_split_but_not_truncated():
-    data, reader = b"".join(binary_records(KINDS, [STORED], "utf-8")), BinaryReader(KINDS, "utf-8")
+    data, reader = b"".join(map(b"".join, binary_records(KINDS, [[STORED]], "utf-8"))), BinaryReader(KINDS, "utf-8")
     assert [row for byte in data for row in reader.feed(bytes([byte]), last=False)] == [STORED]
     for broken in (data[:5], data[:-3], data + b"x", b"1\t2\n"):
         with pytest.raises(DataError):
