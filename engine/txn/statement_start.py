@@ -7,6 +7,8 @@ transaction instead, and clears `txn.statement_start` while it runs.
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -99,6 +101,19 @@ class _SharingReader:
             if overlay.store is store and key in keys:
                 row = previous[key] if key in previous else store.get(key, self.snapshot)
         return row
+
+    def seek(self, index: Index, value: Any) -> list[Row]:
+        """As `Reads.seek`, and like `get` without a copy."""
+        store, start = index.store, self._start
+        if not start.has_written(self._tables):
+            return list(self._shared.seek(index, value))
+        writes = start.few_writes()
+        written = [keys for overlay, keys, _ in writes or () if overlay.store is store]
+        if writes is None or sum(map(len, written)) > _FEW_WRITES:
+            return list(start.copy(self._txn, self._tables).seek(index, value))
+        earlier = {key: self.get(store, key) for keys in written for key in keys}
+        found = [row for key, row in self._shared.seek_items(index, value) if key not in earlier]
+        return found + [row for row in earlier.values() if row is not None and same(index.value_of(row), value)]
 
     def __getattr__(self, name: str) -> Callable[..., Any]:
         def read(*arguments: Any, **options: Any) -> Any:

@@ -125,3 +125,22 @@ def test_readers_of_several_ages_see_their_snapshots(sessions, monkeypatch, seed
             assert "ORDER" not in clause or found == expected[:count]
         states = reader.execute(f"SELECT state FROM t ORDER BY state LIMIT {count}").fetchall()
         assert states == sorted(r[3:] for r in rows)[:count]
+
+
+def test_returning_looks_up_the_rows_of_the_statement_start_without_copying_own_writes(sessions):
+    con = sessions[0]
+    con.execute("CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'")
+    update = """UPDATE t SET state = -state WHERE id IN (7, 8) RETURNING
+        (SELECT id FROM t u WHERE u.state = -t.state), (SELECT id FROM t u WHERE u.state = t.state)"""
+
+    def cost(rows):
+        fill(con, rows)
+        con.execute("CREATE TRIGGER pass BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION pass()")
+        run_script(con, "UPDATE t SET state = id; BEGIN; UPDATE t SET due = 0")
+        for _ in range(3):
+            assert sorted(con.execute(update).fetchall()) == [(7, None), (8, None)]
+        lines = lines_of(con, update).total()
+        con.execute("ROLLBACK")
+        return lines
+
+    assert cost(300) + 300 > cost(1200)
