@@ -16,6 +16,7 @@ from exdbsql.engine.query.ir.plan import (
     Cut,
     Derived,
     Filter,
+    FunctionScan,
     Join,
     Limit,
     LimitWithTies,
@@ -28,6 +29,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.rules import (
     access_paths,
     anti_joins,
+    catalog_lookups,
     common_conditions,
     constant_conditions,
     early_stop,
@@ -71,6 +73,7 @@ RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (subquery_limits.apply, (Derived,)),
     (semi_joins.apply, (Exists, HasMatch, InSubquery)),
     (equal_constants.apply, (Join,)),
+    (catalog_lookups.apply, (FunctionScan,)),
     (join_order.apply, (Join,)),
     (extremes.apply, (Aggregate,)),
     (early_stop.apply, (Limit, LimitWithTies)),
