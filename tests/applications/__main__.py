@@ -11,6 +11,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 JOURNEYS = Path(__file__).resolve().parent / "journeys"
 NAMES = sorted(script.parent.name for script in JOURNEYS.glob("*/run.sh"))
+FILLED = sorted(script.parent.name for script in JOURNEYS.glob("*/fill.sql"))
 INSTALL_TIMEOUT_S = 1200
 RUN_TIMEOUT_S = 900
 
@@ -56,24 +57,29 @@ def main():
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"default: all of {', '.join(NAMES)}")
     parser.add_argument("--cache", type=Path, default=Path("/var/tmp") / f"exdbsql-applications-{os.geteuid()}")
     parser.add_argument("--postgresql", action="store_true", help="check the journeys on a private PostgreSQL")
+    parser.add_argument("--replay", action="store_true", help="time their statements on full tables beside PostgreSQL")
     options = parser.parse_args()
-    if unknown := [name for name in options.names if name not in NAMES]:
-        parser.error(f"unknown application {unknown[0]}; choose from {', '.join(NAMES)}")
+    known = FILLED if options.replay else NAMES
+    server = "replay" if options.replay else "postgresql" if options.postgresql else "exdbsql"
+    if unknown := [name for name in options.names if name not in known]:
+        parser.error(f"unknown application {unknown[0]}; choose from {', '.join(known)}")
     if not shutil.which("unshare") or subprocess.call(isolated("true")):
         sys.exit("the applications run only in a network namespace, and unshare cannot create one")
     options.cache.mkdir(parents=True, exist_ok=True)
     if options.cache.stat().st_uid != os.geteuid():
         sys.exit(f"{options.cache} belongs to another user; choose a folder with --cache")
     failures = 0
-    for name in options.names or NAMES:
+    for name in options.names or known:
         start = time.monotonic()
-        result, log = check(name, options.cache.resolve(), "postgresql" if options.postgresql else "exdbsql")
+        result, log = check(name, options.cache.resolve(), server)
         reason = f" by {declared(name, 'BLOCKED_BY')}" if result == "blocked" else ""
         print(f"{name:18}{declared(name, 'VERSION'):10}{time.monotonic() - start:5.0f} s  {result}{reason}", flush=True)
         if result.isupper():
             failures += 1
             last = log.read_text(encoding="utf-8", errors="replace").splitlines()[-30:]
             print(*(f"    {line[:300]}" for line in last), f"    (from {log})", sep="\n", flush=True)
+        elif options.replay:
+            print(f"    {log.read_text(encoding='utf-8', errors='replace').splitlines()[-1]}", flush=True)
     return 1 if failures else 0
 
 

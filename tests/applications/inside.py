@@ -9,6 +9,7 @@ from pathlib import Path
 
 from benchmarks.postgres_server import PostgresServer
 from exdbsql.daemon.local_cluster import LocalCluster
+from tests.applications.replay import LOG_SETTINGS, replay
 
 
 @contextmanager
@@ -19,8 +20,8 @@ def exdbsql(folder):
 
 
 @contextmanager
-def postgresql(folder):
-    server = PostgresServer(5432)
+def postgresql(settings):
+    server = PostgresServer(5432, settings)
     try:
         yield ["postgresql://bench@127.0.0.1:5432/postgres"] * 3
     finally:
@@ -29,9 +30,13 @@ def postgresql(folder):
 
 def main(server, script, folder):
     subprocess.run([shutil.which("ip") or "/usr/sbin/ip", "link", "set", "lo", "up"], check=True)
-    with {"exdbsql": exdbsql, "postgresql": postgresql}[server](Path(folder)) as urls:
+    settings = LOG_SETTINGS if server == "replay" else ()
+    with exdbsql(Path(folder)) if server == "exdbsql" else postgresql(settings) as urls:
         environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8", "URLS": " ".join(urls)}
-        return subprocess.call(["bash", script, "run", folder], env=environment)
+        status = subprocess.call(["bash", script, "run", folder], env=environment)
+        if status or server != "replay":
+            return status
+        return replay(urls[0], Path(script).with_name("fill.sql"), Path(folder))
 
 
 if __name__ == "__main__":
