@@ -37,6 +37,7 @@ from exdbsql.engine.query.ir.plan import (
     RangeAccess,
     Scan,
     SeekAccess,
+    UnionAccess,
     holds_plan,
     used_rels,
     walk,
@@ -62,6 +63,7 @@ _SMALL_TABLE: Final = 32
 _FEW_ROWS: Final = 1000
 _SHARE_OF_NARROW_RANGE: Final = 0.02
 _SHARE_OF_WIDE_RANGE: Final = 0.2
+_COUNTED_BRANCHES: Final = 8
 _LONG_SCAN: Final = 4000
 _TYPICAL_MAGNITUDE: Final = 10
 _DEFAULT_SHARE: Final = 1 / 3
@@ -89,6 +91,7 @@ class DatabaseStatistics:
     _sampled: list[tuple[Scan, tuple[Expr, ...]]] = field(default_factory=list)
     _literal_values: Sequence[Any] | None = None
     estimated_rows: dict[int, tuple[Plan, float]] = field(default_factory=dict)
+    matches: dict[tuple[object, ...], Any] = field(default_factory=dict)
     _samples: dict[str, list[Any]] = field(default_factory=dict)
     _indexes: dict[str, list[IndexDef]] = field(default_factory=dict)
     _distinct: dict[tuple[str, tuple[int, ...]], float] = field(default_factory=dict)
@@ -129,6 +132,9 @@ class DatabaseStatistics:
         """See `Statistics.count`."""
         if self._finds_one_row(table, access):
             return 1
+        if isinstance(access, UnionAccess):
+            counts = [self.count(table, branch) for branch in access.branches[:_COUNTED_BRANCHES]]
+            return None if None in counts else sum(filter(None, counts)) * len(access.branches) // len(counts)
         self.has_choice = True
         is_small = self.row_count(table) < SMALL_TABLE
         if (is_small and not self._has_large_table()) or (span := questions.as_range(access)) is None:

@@ -136,7 +136,6 @@ class Matcher:
         pinnable: in a plan variant, the slots that the first plan has pinned. Other literals count as parameters.
         pinned: the slots of the literals that were compared.
         decisive: the subset that was compared for equality.
-        has_asked: whether a result depended on `truth`.
     """
 
     def __init__(
@@ -149,7 +148,6 @@ class Matcher:
         self.pinnable = pinnable
         self.context = context
         self.truth = truth
-        self.has_asked = False
         self.rel = rel
         self.pinned: set[int] = set()
         self.decisive: set[int] = set()
@@ -187,7 +185,6 @@ class Matcher:
         """Ask `truth` whether a parameter has a value. Equal values of other types can differ, such as 1.0 and 1.00."""
         if self.truth is None or type(wanted) not in (str, int):
             return False
-        self.has_asked = True
         return bool(self.truth(Compare(BOOLEAN, True, "==", parameter, Const(parameter.type, False, wanted))))
 
     def implies(self, conditions: Sequence[Expr], wanted: Expr, context: StatementContext | None) -> bool:
@@ -242,7 +239,6 @@ class Matcher:
         given, wanted = (other, mine) if is_reversed else (mine, other)
         has_few_values = mine.op == other.op == "==" or all(isinstance(one, Const) for one in mine.values)
         if self.truth is not None and not (has_few_values and self._are_literals(mine, other)):
-            self.has_asked = True
             return bool(self.truth(implication(given, wanted)))
         left, right = ([self._value(one, decisive=True) for one in test.values] for test in (given, wanted))
         return is_implied(given.op, left, wanted.op, right)

@@ -13,7 +13,7 @@ from typing import Final
 from exdbsql.engine.query.binder.index_matching import BoundIndex
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.immutable import immutable
-from exdbsql.engine.query.ir.plan import Scan, walk
+from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.model.table import IndexDef, Table
@@ -78,9 +78,9 @@ def candidate_indexes(scan: Scan, statistics: Statistics, filters: Iterable[Expr
     if table.key_positions:
         parts = tuple(KeyPart(_column(table, scan.rel, i), False, False) for i in table.key_positions)
         yield Candidate(None, parts, True)
-    for index in statistics.indexes(scan.table):
-        if index.is_plain:
-            yield _plain(index, table, scan.rel)
+    if (key := (scan.rel, scan.table)) not in statistics.matches:
+        statistics.matches[key] = [_plain(index, table, scan.rel) for index in statistics.indexes(scan.table)]
+    yield from statistics.matches[key]
     for index, bound in statistics.computed_indexes(scan.table):
         found = computed_candidate(index, bound, scan, tuple(filters), statistics)
         if found is not None:
@@ -114,8 +114,6 @@ def computed_candidate(
     implied = all([matcher.implies(filters, wanted, context) for wanted in bound.where])  # noqa: C419  # each may pin
     matcher.pin(matched=implied)
     if not implied:
-        if matcher.has_asked:
-            _pin_literals(bound, filters, scan.rel, statistics)
         return None
     predicate = [one for one in filters if any(matcher.is_ensured(one, known, context) for known in bound.where)]
     matcher.pin(matched=True)
@@ -133,14 +131,6 @@ def computed_candidate(
     entries = statistics.entries(scan.table, index.name)
     restrictions = 0 if index.where is None else max(1, len(bound.where))
     return Candidate(index.name, tuple(parts), bound.unique, tuple(predicate), restrictions, entries)
-
-
-def _pin_literals(bound: BoundIndex, filters: tuple[Expr, ...], rel: int, statistics: Statistics) -> None:
-    """Pin the literals of key expressions. A variant for other values may use the index, but cannot pin any more."""
-    for part, context in zip(bound.parts, bound.contexts, strict=False):
-        for node in walk(filters) if part is not None else ():
-            if type(node) is type(part):
-                _comparison(statistics, rel, part, context)(node)
 
 
 def _comparison(

@@ -23,6 +23,8 @@ class Statistics(Protocol):
 
     estimated_rows: dict[int, tuple[Plan, float]]
     """The cache of `estimates`, by the identity of each node."""
+    matches: dict[tuple[object, ...], Any]
+    """The cache of the index matcher, which several rules ask about the same scan."""
 
     def table(self, name: str) -> Table:
         """The definition of a table."""

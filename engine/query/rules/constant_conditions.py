@@ -72,7 +72,7 @@ def _changed(statistics: Statistics, node: Plan) -> Plan:
 @recursive
 def simplified(expr: Expr, statistics: Statistics) -> Expr:
     """A condition that is TRUE for the same rows."""
-    if isinstance(expr, Const):
+    if isinstance(expr, Const) or (type(expr) is Compare and (type(expr.left), type(expr.right)) == (Column, Param)):
         return expr
     classes = set(map(type, walk(expr)))
     if Column not in classes and (known := statistics.truth(expr)) is not None:
