@@ -7,11 +7,11 @@ from operator import attrgetter, is_, itemgetter
 from typing import Any, Final, TypeVar
 from uuid import UUID
 
-from exdbsql.schema.types.datetime_types import offset_text
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.json_text import SCALAR_WRITERS, write
 from exdbsql.schema.values.jsonb import Jsonb, member_columns
+from exdbsql.schema.values.session_zone import offset_text
 
 _T = TypeVar("_T")
 _PLAIN: Final = frozenset((type(None), bool, int, str, date))

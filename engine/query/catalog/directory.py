@@ -4,7 +4,7 @@ An object is a table, view, sequence, type or routine name. The indexes, constra
 relation belong to that relation.
 
 All versions of a dictionary share one directory, which follows them at the cost of their difference. It only grows, so
-threads need no lock, and a result may name objects that a version lacks. It is rebuilt once it has doubled.
+threads need no lock, and a result may name objects that a version lacks. It is rebuilt after many changes.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -20,7 +20,7 @@ from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.collations import ICU_SUFFIX
 from exdbsql.schema.types.domain_types import Domain
 
-_SPARE_ENTRIES: Final = 1000
+_SPARE_CHANGES: Final = 1000
 
 
 class Trait(Enum):
@@ -36,15 +36,13 @@ def directory_of(dictionary: Dictionary) -> Mapping[object, Sequence[str]]:
     parts = parts_of(dictionary)
     seen, directory, room = dictionary.shared_cache.get("directory", (NO_PARTS, {}, 0))
     if room <= 0:
-        seen, directory = NO_PARTS, {}
-    for part, name, _, value in yielding(changed_entries(seen, parts)):
+        seen, directory, room = NO_PARTS, {}, _SPARE_CHANGES + 10 * len(dictionary.tables)
+    for part, name, former, value in yielding(changed_entries(seen, parts)):
+        room -= former is not None
         for key in () if value is None else _keys(part, name, value):
             owner = value.table if part == "indexes" else name.name if part == "comments" else name
             if owner not in (owners := directory.setdefault(key, [])):
                 owners.append(owner)
-                room -= 1
-    if seen is NO_PARTS:
-        room = _SPARE_ENTRIES + sum(map(len, directory.values()))
     dictionary.shared_cache["directory"] = parts, directory, room
     found: Mapping[object, Sequence[str]] = directory
     return found

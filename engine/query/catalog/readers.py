@@ -103,7 +103,8 @@ class CatalogReader:
 
     def among(self, transaction: Any, column: int, *values: Any) -> _Rows:
         """The rows that have one of the values in a key column."""
-        narrow, found = self._narrowings[column], []
+        narrow = self._narrowings[column]
+        found: _Rows = []
         for value in yielding(dict.fromkeys(values)):
             if value is not None:
                 is_common = value == 0 and self._names[column] in _OPTIONAL

@@ -65,6 +65,7 @@ RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (plain_exists.apply, (Exists,)),
     (in_subqueries.apply, (InSubquery,)),
     (anti_joins.apply, (IsNull,)),
+    (catalog_lookups.within_exists, (Exists,)),
     (hashed_exists.apply, (Exists,)),
     (one_time_filters.apply, (Filter, Join)),
     (pushdown.apply, (Filter, Join)),

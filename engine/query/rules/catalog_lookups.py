@@ -13,6 +13,7 @@ from exdbsql.engine.query.ir.expressions import (
     Call,
     Column,
     Compare,
+    Exists,
     Expr,
     InArray,
     InList,
@@ -20,7 +21,17 @@ from exdbsql.engine.query.ir.expressions import (
     ScalarSubquery,
     conjuncts,
 )
-from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Filter, FunctionScan, Join, Plan, provided_rels, used_rels, walk
+from exdbsql.engine.query.ir.plan import (
+    CHILD_FIELDS,
+    Filter,
+    FunctionScan,
+    Join,
+    Plan,
+    provided_rels,
+    rewrite,
+    used_rels,
+    walk,
+)
 from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.schema.base.recursion import recursive
@@ -59,6 +70,22 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
 
     changed: Plan = map_plans(plan, change)
     return _arranged(changed) if _is_tree(changed) else changed
+
+
+def within_exists(plan: Plan, statistics: Statistics) -> Plan:
+    """Rewrite each EXISTS that has keys for all its catalogs, before another rule hashes their full scans."""
+
+    def change(expr: Expr) -> Expr | None:
+        if (
+            isinstance(expr, Exists)
+            and _full_scans(expr.plan)
+            and not _full_scans(query := apply(expr.plan, statistics))
+        ):
+            return replace(expr, plan=query)
+        return None
+
+    changed: Plan = rewrite(plan, change) if _full_scans(plan) else plan
+    return changed
 
 
 def _is_tree(node: object) -> bool:
