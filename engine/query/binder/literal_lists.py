@@ -23,7 +23,7 @@ from exdbsql.engine.query.ir.expressions import (
     ParamList,
     conjunction,
 )
-from exdbsql.engine.query.ir.plan import OutputColumn, ParamRows, Project, rewrite, walk
+from exdbsql.engine.query.ir.plan import OutputColumn, ParamRows, Project, rewrite, used_rels, walk
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.parser.literal_lists import ConstantList
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -109,8 +109,9 @@ def in_tuples(context: StatementContext, one: ConstantList, pairs: list[list[tup
         nullable = any(part.nullable for part in (*args, *exprs))
         return InSubquery(BOOLEAN, nullable, args, Project(whole.child, exprs, kept, len(places)))
 
-    # The tests of single columns follow from that of the row, and can use indexes.
-    tests = [*(membership([at]) for at in range(len(left)) if len(left) > 1), membership(range(len(left)))]
+    # The tests of single columns follow from that of the row, and can use the indexes of different tables.
+    spans_tables = len(left) > 1 and len(used_rels(left)) > 1
+    tests = [*(membership([at]) for at in range(len(left)) if spans_tables), membership(range(len(left)))]
     context.used_lists.append(one)
     return conjunction(tests)
 

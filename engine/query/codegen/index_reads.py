@@ -53,7 +53,7 @@ class IndexReads:
         module, value = self.module, self.compiler.value
         match access:
             case p.PointAccess():
-                return self._by_keys(f"[{key_of(access.key, self.compiler)}]")
+                return self._call("get_many", None, f"[{key_of(access.key, self.compiler)}]")
             case p.SeekAccess():
                 call = self._call("seek", access.index, key_of(access.key, self.compiler))
                 call = f"islice({call}, {self.demand.count})" if self.demand.is_exact else call
@@ -61,7 +61,7 @@ class IndexReads:
             case p.ListAccess():
                 keys = self._keys(access.key, access.lists, access.fields)
                 keys = f"list({keys})" if len(access.key) > 1 else keys
-                call = self._by_keys(keys) if access.index is None else self._call("seek_many", access.index, keys)
+                call = self._call("get_many" if access.index is None else "seek_many", access.index, keys)
                 return self._unless_null(call, _single(access.key, access.lists))
             case p.RangeAccess():
                 read = self._alternatives if access.alternatives else self._ranges if access.lists else self._range
@@ -84,9 +84,6 @@ class IndexReads:
     def _call(self, method: str, index: str | None, arguments: str) -> str:
         suffix = "_items" if self.items else ""
         return f"{self.module.reader}.{method}{suffix}({self.module.index(self.table, index)}, {arguments})"
-
-    def _by_keys(self, keys: str) -> str:
-        return self._call("get_many", None, keys)
 
     def _unless_null(self, call: str, parts: Sequence[Expr | None]) -> str:
         tests = [f"{self.compiler.value(e)} is not None" for e in parts if e is not None and e.nullable]
@@ -113,8 +110,7 @@ class IndexReads:
 
     def _rows(self, part: Expr, is_list: bool) -> str:
         if is_list and isinstance(part, InSubquery) and len(part.args) > 1:
-            rows = self.compiler.subqueries.call(part.plan, self.compiler.frame, "in_rows", "{0}")
-            return f"filter(lambda row: None not in row, {rows})"
+            return self._listed(part)
         return f"zip({self._values(part, is_list)})"
 
     def _prefixes(self, access: p.RangeAccess) -> str:

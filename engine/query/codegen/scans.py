@@ -80,7 +80,7 @@ class ScanCompiler:
         elif isinstance(access, HashAccess):
             return self._by_hash(plan, access, frame)
         elif plan.keyed:
-            return self._keyed(plan, frame)
+            return self._keyed(plan, frame, demand)
         elif isinstance(access, PointAccess):
             return self._by_key(plan, access, frame)
         elif isinstance(access, SearchAccess):
@@ -194,11 +194,14 @@ class ScanCompiler:
         ]
         return loop + self.streams.conditions(plan.filters, frame)
 
-    def _keyed(self, plan: Scan, frame: Frame) -> list[str]:
+    def _keyed(self, plan: Scan, frame: Frame, demand: Demand) -> list[str]:
         """Rows with their hidden keys behind them."""
-        if plan.access is None:
+        if plan.access is None and demand.count and self.module.reader == "txn" and frame is self.module.root:
+            select = "lambda items: [row + (key,) for key, row in items]"
+            rows = f"{self.module.bind('filtered', filtered)}(txn, {self.module.store(plan.table)}, {select}, True)"
+        elif plan.access is None:
             rows = self._all_keyed_rows(plan.table)
-        elif isinstance(plan.access, RangeAccess) and plan.access.is_ordered:
+        elif demand.count or (isinstance(plan.access, RangeAccess) and plan.access.is_ordered):
             rows = f"(row + (key,) for key, row in {self._found(plan, frame, Demand(), items=True)})"
         else:
             rows = f"[row + (key,) for key, row in {self._found(plan, frame, Demand(), items=True)}]"

@@ -11,10 +11,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from operator import is_
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Call, Column, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Expr, Logical
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import (
     Access,
@@ -34,8 +35,8 @@ from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.candidate_indexes import Candidate, KeyPart, candidate_indexes
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.engine.query.rules.index_conditions import Conditions
-from exdbsql.engine.query.rules.index_paths import SOME_ROWS, IndexMatch, Path, list_length
+from exdbsql.engine.query.rules.index_conditions import Conditions, list_length
+from exdbsql.engine.query.rules.index_paths import SOME_ROWS, IndexMatch, Path
 from exdbsql.engine.query.rules.index_searches import searches
 from exdbsql.schema.base.recursion import recursive
 
@@ -58,8 +59,8 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
 def choose(scan: Scan, statistics: Statistics) -> Scan:
     """The scan with its best access path. A hash table avoids reading the same many rows for each outer row."""
     path = best_path(scan, statistics)
-    is_wide = path is None or (path.rows > _FEW_ROWS and not used_rels(path.access))
-    if is_wide and len(used_rels(scan.filters)) > 1 and (hashed := _hashed(scan)):
+    is_repeated = len(used_rels(scan.filters)) > 1 and (path is None or not used_rels(path.access))
+    if is_repeated and (path is None or path.rows > _FEW_ROWS) and (hashed := _hashed(scan)):
         return hashed
     return scan if path is None else scan.by(path.access, path.ensured)
 
@@ -76,11 +77,13 @@ def _hashed(scan: Scan) -> Scan | None:
 
 def best_path(scan: Scan, statistics: Statistics) -> Path | None:
     """The cheapest path. None if there is none, or if a full scan is known to be cheaper."""
-    for path in sorted(paths(scan, statistics), key=_rank):
+    found = paths(scan, statistics)
+    for path in sorted(found, key=_rank) if len(found) > 1 else found:
         if not path.may_be_wide or used_rels(path.access):
             return path
         size = max(SOME_ROWS, statistics.row_count(scan.table))
-        full_scan = size * (join_costs.ROW + join_costs.FILTER * len(scan.filters))
+        tests = sum(len(one.args) if isinstance(one, Logical) else 1 for one in scan.filters)
+        full_scan = size * (join_costs.ROW + join_costs.FILTER * tests)
         if path.cost < full_scan:
             return path
         exact = counted(path, scan, statistics)
@@ -112,6 +115,7 @@ def _compared(found: list[Path], scan: Scan, statistics: Statistics) -> list[Pat
     if len(found) < 2:
         return found
     direct = [one for one in found if not (isinstance(one.access, RangeAccess) and one.access.skips)]
+    found = [path for path in found if path in direct or all(path.startup < other.cost for other in direct)]
     found = [path for path in found if not any(_is_narrower(other, path) for other in direct)]
     if unique := [path for path in found if path.is_unique and path.rows <= _FEW_ROWS]:
         return unique
@@ -130,9 +134,9 @@ def counted(path: Path, scan: Scan, statistics: Statistics) -> Path:
     if path.branches:
         branches = tuple(counted(one, scan, statistics) for one in path.branches[:_FEW_ARMS])
         rows = sum(one.rows for one in branches) * len(path.branches) / len(branches)
-        return path if all(map(is_, branches, path.branches)) else replace(path, rows=rows)
+        return path if all(map(is_, branches, path.branches)) else replace(path, estimate=lambda: rows)
     count = None if path.is_unique else statistics.count(scan.table, path.access)
-    return path if count is None else replace(path, rows=max(1.0, count))
+    return path if count is None else replace(path, estimate=lambda: max(1.0, count))
 
 
 @recursive
@@ -157,7 +161,15 @@ def _tid_paths(conditions: Conditions, statistics: Statistics) -> Iterator[Path]
         is_tid = isinstance(one.side, Call) and one.side.template.startswith("row_identifier(")
         if is_tid and one.op == "==" and one.field is None:
             rows, used = list_length(one.value, statistics) if one.is_list else 1.0, frozenset((one.condition,))
-            yield Path(TidAccess(one.value, one.is_list), used, used, rows, rows * join_costs.GET, _NO_INDEX, True)
+            yield Path(
+                TidAccess(one.value, one.is_list),
+                used,
+                used,
+                partial(float, rows),
+                rows * join_costs.GET,
+                _NO_INDEX,
+                True,
+            )
 
 
 def _search_paths(scan: Scan, statistics: Statistics) -> Iterator[Path]:
@@ -165,7 +177,7 @@ def _search_paths(scan: Scan, statistics: Statistics) -> Iterator[Path]:
         share = statistics.share(replace(scan, filters=(*search.used, *search.candidate.predicate)))
         rows = max(SOME_ROWS, statistics.row_count(scan.table)) * share
         startup = len(search.access.branches) * join_costs.SEARCH
-        yield Path(search.access, frozenset(), frozenset(search.used), rows, startup, search.candidate)
+        yield Path(search.access, frozenset(), frozenset(search.used), partial(float, rows), startup, search.candidate)
 
 
 def _covers(path: Path, condition: Expr, scan: Scan) -> bool:
@@ -187,9 +199,18 @@ def _union_paths(condition: Expr, arms: list[Conditions], scan: Scan, statistics
             return
         branches.append(min(_compared(found, narrowed, statistics) if len(arms) <= _FEW_ARMS else found, key=_rank))
     used = frozenset([condition, *(one for one in scan.filters if any(one in path.used for path in branches))])
-    rows, startup = sum(path.rows for path in branches), sum(path.startup + join_costs.SEEK for path in branches)
+    startup = sum(path.startup + join_costs.SEEK for path in branches)
     access = UnionAccess(tuple(dict.fromkeys(path.access for path in branches)))
-    yield Path(access, frozenset(), used, rows, startup, _NO_INDEX, may_be_wide=True, branches=tuple(branches))
+    yield Path(
+        access,
+        frozenset(),
+        used,
+        lambda: sum(path.rows for path in branches),
+        startup,
+        _NO_INDEX,
+        may_be_wide=True,
+        branches=tuple(branches),
+    )
 
 
 @immutable

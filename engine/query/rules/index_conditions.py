@@ -18,10 +18,13 @@ from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.engine.query.ir.volatility import differs_per_call, has_effects, needs_guard
 from exdbsql.engine.query.library.similar_patterns import like_escape, similar_to_escape
 from exdbsql.engine.query.rules.candidate_indexes import KeyPart
+from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.engine.query.rules.estimates import estimate
 from exdbsql.engine.query.runtime.key_intervals import TIME_CASTS
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
+_SOME_VALUES: Final = 10.0
 _FLIPPED: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "==", "IS": "IS"}
 _NEGATED: Final = {"<": ">=", ">": "<=", "<=": ">", ">=": "<", "==": "!=", "!=": "=="}
 _PATTERNS: Final = {
@@ -131,6 +134,14 @@ class Conditions:
             found = _without_cast(found)
 
 
+def list_length(condition: Expr, statistics: Statistics) -> float:
+    """The estimated number of values of IN or = ANY."""
+    if isinstance(condition, e.InSubquery):
+        return estimate(condition.plan, statistics)
+    known = statistics.magnitude(condition)
+    return _SOME_VALUES if known is None else max(1.0, known)
+
+
 def is_null_value(value: Expr) -> bool:
     """Whether a value stands for IS NULL. A NULL that is compared with is nullable, and finds nothing."""
     return isinstance(value, Const) and value.value is None and not value.nullable
@@ -142,6 +153,11 @@ def _normalized(test: Expr) -> Expr:
     match test:
         case Column():
             return _has_value(test, True)
+        case Compare(op="<" | "<=" | ">" | ">=", left=Call(name="record") as left, right=Call(name="record") as right):
+            pairs = tuple(field for pair in zip(left.args, right.args, strict=False) for field in pair)
+            are_rows = left.template == right.template and left.template.startswith("make_record(")
+            if are_rows and pairs and not any(field.nullable for field in pairs):  # Records order NULLs differently.
+                return _row_comparison(test.op, pairs)
         case Compare(op="!=", left=Column() as column, right=Const(value=bool(value))):
             return _has_value(column, not value)
         case e.IsTruth(arg=arg, value=value, negated=negated):

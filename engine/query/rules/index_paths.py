@@ -6,30 +6,29 @@ comparison, an OR, a pattern or a second upper bound, becomes `RangeAccess.alter
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
 from math import prod
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Const, Expr, InSubquery
-from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Access, ListAccess, PointAccess, RangeAccess, Scan, SeekAccess, used_rels
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.candidate_indexes import Candidate, distinct_values, share_held
 from exdbsql.engine.query.rules.common import Statistics
-from exdbsql.engine.query.rules.estimates import estimate, share_of
-from exdbsql.engine.query.rules.index_conditions import Conditions, Restriction, is_null_value
+from exdbsql.engine.query.rules.estimates import share_of
+from exdbsql.engine.query.rules.index_conditions import Conditions, Restriction, is_null_value, list_length
 from exdbsql.engine.query.rules.key_alternatives import key_alternatives
 
 SOME_ROWS: Final = 1000
 """A table counts as having at least this many rows, so that the plan for a small table suits its growth."""
 
-_SOME_VALUES: Final = 10.0
 _MOST_SKIPS: Final = 64
 _RANGES_PER_SKIP: Final = 10
 
 
-@immutable
+@dataclass(eq=False)
 class Path:
     """An access path, with the estimates for one use.
 
@@ -46,31 +45,23 @@ class Path:
     access: Access
     ensured: frozenset[Expr]
     used: frozenset[Expr]
-    rows: float
+    estimate: Callable[[], float]
     startup: float
     candidate: Candidate
     is_unique: bool = False
     may_be_wide: bool = False
     branches: tuple[Path, ...] = ()
 
-    @property
-    def lookups(self) -> float:
-        """`startup` as a number of index lookups."""
-        return self.startup / join_costs.SEEK
+    @cached_property
+    def rows(self) -> float:
+        """The estimated number of rows. A path without a rival is chosen without it."""
+        return self.estimate()
 
     @property
     def cost(self) -> float:
         """In units of `join_costs`. A lookup of the primary key gives the row itself."""
         is_direct = self.is_unique and self.candidate.name is None
         return self.startup if is_direct else self.startup + self.rows * join_costs.SEEK_ROW
-
-
-def list_length(condition: Expr, statistics: Statistics) -> float:
-    """The estimated number of values of IN or = ANY."""
-    if isinstance(condition, InSubquery):
-        return estimate(condition.plan, statistics)
-    known = statistics.magnitude(condition)
-    return _SOME_VALUES if known is None else max(1.0, known)
 
 
 class IndexMatch:
@@ -117,7 +108,9 @@ class IndexMatch:
             bounds = self._bounds()
             found = self._estimated(self._range(bounds), [one.condition for one in bounds.values()])
         skipping = None if self._is_ordered else self._skip_scan()
-        return skipping if skipping and (found is None or skipping.cost < found.cost) else found
+        if found is None or skipping is None:
+            return found or skipping
+        return skipping if skipping.startup < found.cost and skipping.cost < found.cost else found
 
     def _key(self) -> tuple[tuple[Expr, ...], tuple[bool, ...], tuple[int, ...]]:
         """The values of the prefix, with `ListAccess.lists` and `ListAccess.fields` if they are needed."""
@@ -193,17 +186,25 @@ class IndexMatch:
         lookups = min(1e15, prod([list_length(one, self._statistics) for one in lists]))
         ensured = [*(one.condition for one in prefix if self._is_ensured(one)), *candidate.predicate]
         if isinstance(access, RangeAccess):
-            is_unique, each = False, join_costs.RANGE * max(1, len(access.alternatives))
-            is_bounded = (access.low or access.high) is not None
-            may_be_wide = bool(lists or access.alternatives) or (self._has_only_flags() and not is_bounded)
+            is_unique, each = False, join_costs.RANGE * self._ranges(access)
+            is_bounded = bool(access.low or access.high or len(access.alternatives) == 1)
+            is_vague = not is_bounded and (bool(access.alternatives) or self._has_only_flags())
+            may_be_wide = bool(lists) or access.skips or is_vague
             ensured += () if access.alternatives else bounds
         else:
             is_unique = candidate.unique and not any(is_null_value(one.value) for one in prefix)
             each = join_costs.GET if candidate.name is None else join_costs.SEEK
             may_be_wide = bool(lists) or (not is_unique and self._has_only_flags())
-        rows = lookups if is_unique else self._rows(lookups, tuple(bounds))
+        if may_be_wide and prefix and not lists and set(ensured).issuperset(self._scan.filters):
+            may_be_wide = False  # The index can count the rows without reading them.
+        rows = partial(float, lookups) if is_unique else partial(self._rows, lookups, tuple(bounds))
         used = frozenset([*(one.condition for one in prefix), *bounds])
         return Path(access, frozenset(ensured), used, rows, lookups * each, candidate, is_unique, may_be_wide)
+
+    def _ranges(self, access: RangeAccess) -> float:
+        """The estimated number of ranges for one prefix."""
+        lists = {test.value for tests in access.alternatives for test in tests if test.is_list}
+        return max(1, len(access.alternatives)) + sum(list_length(one, self._statistics) for one in lists)
 
     def _is_ensured(self, one: Restriction) -> bool:
         """A row IN needs no recheck only if the prefix has all its columns."""

@@ -74,7 +74,7 @@ class JoinMethods:
             filters = (one for one in scan.filters if one not in constants.values())
             for path in paths(replace(scan, filters=(*self.conditions, *filters)), self.statistics):
                 if path.candidate.name == best.candidate.name and used_rels(path.access) & self.left_rels:
-                    return replace(path, rows=best.rows)
+                    return replace(path, estimate=best.estimate)
         return None
 
     def _gathering(self, keys: list[Expr]) -> tuple[float, float]:

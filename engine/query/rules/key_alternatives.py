@@ -14,7 +14,7 @@ from exdbsql.engine.query.ir.plan import KeyTest
 from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.rules.candidate_indexes import KeyPart
 from exdbsql.engine.query.rules.common import Statistics
-from exdbsql.engine.query.rules.index_conditions import Conditions, Restriction, is_null_value
+from exdbsql.engine.query.rules.index_conditions import Conditions, Restriction, is_null_value, list_length
 from exdbsql.engine.query.runtime.patterns import PREFIX_FUNCTIONS
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BIGINT
@@ -22,6 +22,7 @@ from exdbsql.schema.types.sql_types import BIGINT
 Alternatives = tuple[tuple[KeyTest, ...], ...]
 
 _ALL_ROWS: Final = 1_000_000
+_LONGEST_LIST: Final = 255
 _MOST_COMBINATIONS: Final = 64
 """An OR is ignored if multiplying it out with other ORs would give more alternatives."""
 
@@ -59,10 +60,12 @@ def _of_arms(arms: list[Conditions], keys: Sequence[KeyPart], statistics: Statis
 
 
 def _can_be_tested(one: Restriction, statistics: Statistics) -> bool:
-    """A pattern without a prefix is of no use."""
+    """A pattern without a prefix is of no use. A long list is slow to sort, and serves better as a prefix."""
     if one.field is not None or has_effects(one.value):  # The filter computes the value again.
         return False
-    if one.op not in PREFIX_FUNCTIONS or one.is_list:
+    if one.is_list:
+        return bool(one.cast or one.padding) or list_length(one.value, statistics) <= _LONGEST_LIST
+    if one.op not in PREFIX_FUNCTIONS:
         return True
     names = (("prefix_of", PREFIX_FUNCTIONS[one.op]),)
     breadth = Call(

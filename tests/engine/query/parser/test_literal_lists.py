@@ -68,7 +68,7 @@ def test_a_partial_index_serves_the_lists_that_imply_its_condition(con):
 def test_a_list_of_rows_uses_an_index(con):
     con.execute("INSERT INTO t SELECT g, 'n' || g FROM generate_series(1, 500) g")
     plan = con.execute("EXPLAIN SELECT * FROM t WHERE (name, id) IN (('n1', 1), ('n2', 3), ('n4', 4))").fetchall()
-    assert "Index Cond: id IN" in str(plan)
+    assert "Index Cond: (name, id) IN" in str(plan)
 
 
 def test_literals_that_decide_the_result_are_not_shared(con):

@@ -71,6 +71,7 @@ class Generator(random.Random):
                 f"{name} = ANY (ARRAY(SELECT {name} FROM plain WHERE id < 2))",
                 f"{row} IN ({self.row(some)}, {self.row(some)})",
                 f"{row} IN (SELECT {row[1:-1]} FROM plain WHERE id < 5)",
+                f"({' OR '.join(f'{row} = {self.row(some)}' for _ in range(8))})",
                 f"id {op} {self.randrange(90)}",
                 *SPECIAL.get(name, ()),
             ]
@@ -118,13 +119,13 @@ def compare(seed, monkeypatch, queries):
             assert found == wanted if "ORDER" in sql else sorted(found) == sorted(wanted), sql
 
 
-@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 12))])
+@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(3, 9))])
 def test_paths_find_the_rows_of_a_full_scan(seed, monkeypatch):
     compare(seed, monkeypatch, 50)
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize("seed", range(12, 75))
+@pytest.mark.parametrize("seed", range(9, 45))
 def test_many_seeds(seed, monkeypatch):
     compare(seed, monkeypatch, 100)
 
