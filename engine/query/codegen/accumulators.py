@@ -149,7 +149,7 @@ class Accumulators:
         return slot
 
     def _result(self, call: AggregateCall, number: int) -> str:
-        if any(one.type is not None and one.type.name == NUMERIC.name for one in (call, *call.args)):
+        if NUMERIC.name in (call.type.name, *(arg.known_type.name for arg in call.args)):
             self._module.numeric = True
         template, *kinds = _RESULTS[_template(call)]
         if call.distinct:

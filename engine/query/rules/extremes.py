@@ -1,8 +1,10 @@
-"""Computes ``min`` and ``max`` as the first row in the order of an index.
+"""Computes ``min``, ``max``, ``bool_and`` and ``bool_or`` as the first row in the order of an index.
 
 The query must have no GROUP BY and no other aggregate, and an index must serve every call. Each call reads the input
 again, so a join or subquery must have no effects. As in PostgreSQL, the filters of one table may have some.
 """
+
+from typing import Final
 
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Column, Const, IsNull, ScalarSubquery
@@ -13,6 +15,8 @@ from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.ordered_input import OrderedInput
 from exdbsql.engine.query.rules.sort_keys import Demand, Equalities
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
+
+_DESCENDS: Final = {"min": False, "max": True, "bool_and": False, "bool_or": True}
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
@@ -36,11 +40,11 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
 
 
 def _is_extreme(call: AggregateCall) -> bool:
-    return call.name in ("min", "max") and len(call.args) == 1 and not (call.condition or call.template or call.machine)
+    return call.name in _DESCENDS and len(call.args) == 1 and not (call.condition or call.template or call.machine)
 
 
 def _first_value(stream: Plan, call: AggregateCall, statistics: Statistics) -> Plan | None:
-    (value,), descending = call.args, call.name == "max"
+    (value,), descending = call.args, _DESCENDS[call.name]
     if not (isinstance(value, Column) or isinstance(stream, p.Scan)) or Equalities(stream).is_constant(value):
         return None
     if value.nullable:

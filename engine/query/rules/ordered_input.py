@@ -55,6 +55,8 @@ class OrderedInput:
                 found = self.rows(plan.child, keys, demand)
             case p.Limit(limit=None) if not keys:
                 found = self.rows(plan.child, keys, demand)
+            case p.Distinct(on=None) if demand.rows and 2 * demand.rows > estimate(plan, self._statistics):
+                return None  # Most of the input is read anyway, and few rows remain to be sorted.
             case p.Distinct() if demand.rows and not has_effects(plan):
                 found = self.rows(_distinct_input(plan, keys), keys, self._below(plan, plan.child, demand))
             case p.Sort(presorted=0):

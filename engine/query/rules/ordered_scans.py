@@ -9,23 +9,25 @@ at the right end. Value lists on earlier key parts give several ranges, which ar
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.ir.expressions import IsNull, null
-from exdbsql.engine.query.ir.plan import KeyTest, RangeAccess, Scan, SortKey, used_rels
+from exdbsql.engine.query.ir.expressions import Expr, InSubquery, IsNull, null
+from exdbsql.engine.query.ir.plan import KeyTest, RangeAccess, Scan, SortKey, holds_plan, used_rels
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.access_paths import SOME_ROWS, OrderedPath, Path, best_path, counted, ordered_path
 from exdbsql.engine.query.rules.candidate_indexes import candidate_indexes, distinct_values
 from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.engine.query.rules.index_paths import list_length
 from exdbsql.engine.query.rules.sort_keys import Demand
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 _SORT_ROW: Final = 25.0
 _TOP_ROW: Final = 3.0
 _MERGED_ROW: Final = 60.0
+_SUBQUERY_TEST: Final = 30.0
 
 
 class OrderedScan(NamedTuple):
@@ -55,6 +57,14 @@ def ordered_scans(scan: Scan, keys: Sequence[SortKey], statistics: Statistics) -
             found = ordered_path(candidate, scan, statistics, first)
             if found and (matched := _matched(scan, found, keys)):
                 yield matched
+                if holds_plan(found.access) and (plain := _without_subquery_lists(scan)) != scan:
+                    found = ordered_path(candidate, plain, statistics, first)
+                    yield from filter(None, [found and _matched(scan, found, keys)])
+
+
+def _without_subquery_lists(scan: Scan) -> Scan:
+    """An index lookup reads the whole subquery of an IN. Testing only the first rows against it can cost less."""
+    return replace(scan, filters=tuple(one for one in scan.filters if not isinstance(one, InSubquery)))
 
 
 def _matched(scan: Scan, found: OrderedPath, keys: Sequence[SortKey]) -> OrderedScan | None:
@@ -107,13 +117,18 @@ def cheapest(
             if found.width == 1 and keys[0].nulls_first and keys[0].expr.nullable and not found.range.not_null:
                 share += statistics.share(replace(scan, filters=(IsNull(BOOLEAN, False, keys[0].expr, False),)))
         share = min(1.0, share)
-        reading = path.rows * (join_costs.SEEK_ROW + join_costs.FILTER * len(scan.filters))
-        startup = path.startup
+        reading = path.rows * (join_costs.SEEK_ROW + _cost_of_tests(scan.filters))
+        lists = {test.value for tests in found.range.access.alternatives for test in tests if test.is_list}
+        startup = path.startup + join_costs.RANGE * sum(list_length(one, statistics) for one in lists)
         if found.range.access.lists:  # Each range reads a first batch.
             startup, reading = 3 * startup, reading + path.rows * _MERGED_ROW
         return Priced(found, share, startup + share * (reading + has_ties * rows * _SORT_ROW))
 
     return min(map(priced, scans), key=attrgetter("cost"))
+
+
+def _cost_of_tests(filters: Iterable[Expr]) -> float:
+    return sum(_SUBQUERY_TEST if holds_plan(one) else join_costs.FILTER for one in filters)
 
 
 def _counted(path: Path, scan: Scan, statistics: Statistics) -> Path:
@@ -128,11 +143,10 @@ def growth(scan: Scan, statistics: Statistics) -> float:
 
 def cost_of_reading(scan: Scan, statistics: Statistics) -> float:
     """The cost of all rows of a scan, in any order."""
-    tests = join_costs.FILTER * len(scan.filters)
     if scan.filters and (path := best_path(scan, statistics)):
         path = _counted(path, scan, statistics)
-        return path.cost + path.rows * tests
-    return max(SOME_ROWS, statistics.row_count(scan.table)) * (join_costs.ROW + tests)
+        return path.cost + path.rows * _cost_of_tests(one for one in scan.filters if one not in path.ensured)
+    return max(SOME_ROWS, statistics.row_count(scan.table)) * (join_costs.ROW + _cost_of_tests(scan.filters))
 
 
 def cost_of_sorting(rows: float, demand: Demand) -> float:

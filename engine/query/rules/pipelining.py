@@ -77,7 +77,7 @@ class Pipelining:
         self._wanted: Expr | None = None
 
     def __contains__(self, plan: Plan) -> bool:
-        return self._decided.get(id(plan), False)
+        return self._decided.get(id(plan), False) or id(plan) in self._partly_read
 
     def first_rows(self, plan: Plan) -> int:
         """How many rows of a pipelined node to read at first, or 0 if its reader takes all."""
@@ -117,6 +117,7 @@ class Pipelining:
                     self._hand_on(source)
         if sum(node in self for node in nodes if isinstance(node, (Derived, CteScan))) > _MOST_SUBQUERIES:
             self._decided.clear()
+            self._partly_read.clear()
             self.spooled.clear()
             self.fetched = None
 
@@ -140,7 +141,6 @@ class Pipelining:
                 return
             case _:
                 return
-        self._decided[id(plan)] = True
         self._partly_read.add(id(plan))
 
     def on_demand(self, source: Plan) -> None:
@@ -155,7 +155,7 @@ class Pipelining:
         No node may collect rows meanwhile, because the memory limit applies to each batch separately.
         """
         nodes = list(walk(query))
-        if any(node in self and _collects(node) for node in nodes if isinstance(node, Plan)):
+        if any(self._decided.get(id(node)) and _collects(node) for node in nodes if isinstance(node, Plan)):
             return False
         return sum(isinstance(node, Derived) for node in nodes) <= _MOST_SUBQUERIES and self._hand_on(query)
 
@@ -165,6 +165,8 @@ class Pipelining:
             case Project() | Filter() | ProjectSet():
                 self._hand_on(plan.child)
                 streams = not isinstance(plan.child, (Aggregate, GroupingSets, Window))
+            case Limit() if any(id(node) in self._partly_read and _collects(node) for node in walk(plan)):
+                streams = False
             case Cut() | Limit(locks=()):
                 streams = self._hand_on(plan.child)
             case Derived(lateral=False):

@@ -56,6 +56,7 @@ STOPPING = [
     "SELECT id FROM post WHERE site IN (1, 9, 1, NULL) ORDER BY day, id LIMIT 20",
     "SELECT id FROM post WHERE site = ANY ('{0,1}') AND (day, id) < (300, 901) ORDER BY day DESC, id DESC LIMIT 5",
     "SELECT id FROM post WHERE site IN (1, 2) ORDER BY day DESC, site LIMIT 5",
+    "SELECT id FROM post p WHERE EXISTS (SELECT FROM reply WHERE post = p.id AND votes > 1) ORDER BY id LIMIT 5",
     "SELECT due FROM post ORDER BY due DESC NULLS LAST LIMIT 5",
     "SELECT due FROM post ORDER BY due NULLS FIRST LIMIT 5",
     "SELECT line FROM log ORDER BY at DESC LIMIT 5 FOR UPDATE",
