@@ -104,6 +104,8 @@ class Conditions:
                 self._add(Restriction(condition, arg, "IS NOT" if test.negated else "==", Const(arg.type, False, None)))
             case e.InList(items=values) | e.InArray(array=values) if self._is_value(values):
                 self._add(Restriction(condition, test.arg, "==", test, True))
+            case e.InList(arg=arg, items=items) if self._is_value(arg) and all(map(used_rels, items)):
+                self._take(condition, _either(*(Compare(BOOLEAN, True, "==", item, arg) for item in items)))
             case e.InSubquery(args=(arg,)) if self.rel not in used_rels(test.plan):
                 self._add(Restriction(condition, arg, "==", test, True))
             case e.InSubquery(args=args) if used_rels(test) == {self.rel} and not used_rels(test.plan):

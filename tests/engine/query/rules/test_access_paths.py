@@ -41,6 +41,7 @@ def sizes():
         ("(kind, n) IN ((?, ?), (1, 5), (NULL, 7))", (0, 4), [4, 5]),
         (" OR ".join(f"(kind = 0 AND n = {n})" for n in range(9)), (), [2, 4, 6, 8]),
         ("id = ? OR parent = ? OR tags @> '{5}' FOR UPDATE", (5, 5), [5, 6]),
+        ("? IN (id, parent)", (5,), [5, 6]),
         ("flag", (), [1, 2]),
         ("parent IS NULL AND n > 1", (), [2, 3]),
         ("parent IS NOT DISTINCT FROM ?", (None,), [1, 2, 3]),
