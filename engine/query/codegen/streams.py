@@ -43,7 +43,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import differs_per_call, needs_guard
 from exdbsql.engine.query.rules.join_keys import keys_as_conditions
-from exdbsql.engine.query.runtime.pipelines import Spool
+from exdbsql.engine.query.runtime.pipelines import Spool, or_nulls
 from exdbsql.schema.base.recursion import recursive
 
 if TYPE_CHECKING:
@@ -234,7 +234,11 @@ class StreamCompiler:
             right[1:] == [f"if {pattern} is not None"] and right[0].endswith(",)") and not conditions
         ):  # a row by its key
             return [f"{right[0].removesuffix(',)')} or {self.nulls(plan.right)}[0],)"]
-        code = f"[{_tuple(pattern)} {' '.join(with_yield_points([*right, *conditions]))}] or {self.nulls(plan.right)}"
+        matches = f"{_tuple(pattern)} {' '.join(with_yield_points([*right, *conditions]))}"
+        if plan.is_lazy:
+            code = f"{self.module.bind('or_nulls', or_nulls)}(({matches}), {self.nulls(plan.right)})"
+        else:
+            code = f"[{matches}] or {self.nulls(plan.right)}"
         parts = (plan.right, plan.conditions, plan.left_keys)
         return [f"for {pattern} in {self.iterable(code, parts, Frame(self.module, frame.lines, outer))}"]
 

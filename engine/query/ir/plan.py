@@ -278,7 +278,8 @@ class Join(Plan):
     """An inner, left or full join. The binder converts right joins to left joins.
 
     The optimizer moves hash join equalities from `conditions` to `left_keys` and `right_keys`. `right_unique` means
-    that the right keys are unique. `left_rows` estimates the left rows that a LIMIT needs, with 0 for all.
+    that the right keys are unique. `left_rows` estimates the left rows that are read, and is 0 before joins are ordered.
+    With `is_lazy`, a left join finds the matches of a row on demand, because a LIMIT needs few of many.
     """
 
     kind: str
@@ -289,6 +290,7 @@ class Join(Plan):
     right_keys: tuple[Expr, ...] = ()
     right_unique: bool = False
     left_rows: float = 0.0
+    is_lazy: bool = False
 
 
 @immutable

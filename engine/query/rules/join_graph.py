@@ -12,6 +12,7 @@ Sets of relations are bit masks of their positions in `JoinGraph.relations`.
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass
 
 from exdbsql.engine.query.ir.expressions import Expr, conjuncts
@@ -82,7 +83,12 @@ class JoinGraph:
                 self.edges.append(Edge(one.expr, needs, one.group))
         self.edges += self._guarded
         if len(self.edges) > 1:
-            self.edges.sort(key=lambda edge: differs_per_row(edge.condition))
+            self._sort_edges()
+
+    def _sort_edges(self) -> None:
+        """Put volatile conditions last. The parts of a composite key lead their groups, to be estimated together."""
+        widths = Counter(edge.needs for edge in self.edges)
+        self.edges.sort(key=lambda one: (differs_per_row(one.condition), one.group is None or widths[one.needs] == 1))
 
     def _read_by(self, value: object) -> int:
         return sum({self._bits.get(rel, 0) for rel in used_rels(value)})

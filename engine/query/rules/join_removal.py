@@ -75,7 +75,7 @@ def _has_one_match(side: Plan, conditions: list[Expr], statistics: Statistics) -
 def _finds_one_row(path: Path) -> bool:
     """IS NULL does not count as an equality, because a unique index can hold many NULLs."""
     is_whole_key = isinstance(path.access, (p.PointAccess, p.SeekAccess))
-    return is_whole_key and path.candidate.unique and all(isinstance(one, Compare) for one in path.used)
+    return is_whole_key and path.is_unique and all(isinstance(one, Compare) for one in path.used)
 
 
 def _is_distinct(query: Plan, positions: set[int]) -> bool:

@@ -27,6 +27,7 @@ from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.recursion import recursive
 
 MOST_WEIGHED: Final = 8
+_MANY_MATCHES: Final = 32
 _GREEDY_STEPS: Final = 1000
 """Limits the number of leading relations that are tried. Each takes steps in the square of the relations."""
 
@@ -85,7 +86,8 @@ class Tree:
         kind = "left" if right.relation and right.relation.on is not None else "inner"
         lateral = step.methods.lateral(left.rows_read)
         side, conditions = (lateral.right, lateral.conditions) if lateral else (right.plan(), step.methods.conditions)
-        join = Join(kind, left.plan(), side, conditions, left_rows=left.rows_read)
+        is_lazy = self.fraction < 1.0 and right.rows * step.share > _MANY_MATCHES
+        join = Join(kind, left.plan(), side, conditions, left_rows=left.rows_read, is_lazy=is_lazy)
         return Filter(join, step.filters) if step.filters else join
 
 

@@ -70,3 +70,10 @@ def distinct_rows(rows: Iterable[Row], key_of: Callable[[Row], Any] = tuple) -> 
 def in_turn(*parts: Callable[[], Iterable[Row]]) -> Iterator[Row]:
     """The rows of several queries. Each starts when the previous one has ended."""
     return chain.from_iterable(part() for part in parts)
+
+
+def or_nulls(matches: Iterator[Any], nulls: tuple[Any]) -> Iterable[Any]:
+    """The matches of one row in a left join, or the row of NULLs if there is none."""
+    for first in matches:
+        return chain((first,), matches)
+    return nulls
