@@ -14,8 +14,8 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.ir.expressions import Expr, InSubquery, IsNull, null
-from exdbsql.engine.query.ir.plan import KeyTest, RangeAccess, Scan, SortKey, holds_plan, used_rels
+from exdbsql.engine.query.ir.expressions import Column, Expr, InSubquery, IsNull, null
+from exdbsql.engine.query.ir.plan import KeyTest, RangeAccess, Scan, SortKey, holds_plan, used_rels, walk
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.access_paths import SOME_ROWS, OrderedPath, Path, best_path, counted, ordered_path
 from exdbsql.engine.query.rules.candidate_indexes import candidate_indexes, distinct_values
@@ -98,6 +98,11 @@ def is_surely_best(found: OrderedScan, statistics: Statistics) -> bool:
     scan, path = found.scan, found.range.path
     if found.range.access.lists or not scan.filters:
         return not found.range.access.lists
+    tests = [test for tests in found.range.access.alternatives for test in tests]
+    if path.used.issuperset(scan.filters) and all(test.op[0] in "<>=" and not test.is_list for test in tests):
+        read = {part.index for part in walk(scan.filters) if isinstance(part, Column) and part.rel == scan.rel}
+        if read.issubset(path.candidate.positions):  # The filters only recheck the bounds of a keyset page.
+            return True
     best = best_path(replace(scan, access=None, filters=(*scan.ensured, *scan.filters), ensured=()), statistics)
     return best is not None and best.access == path.access
 
