@@ -2,7 +2,7 @@
 
 | Written | Becomes |
 |---|---|
-| ``$1 IS NULL OR a = $1`` | nothing, or ``a = $1`` |
+| ``$1 IS NULL OR a = $1``, ``$1 IN (0, a)`` | nothing, or ``a = $1`` |
 | ``CASE WHEN $1 THEN a = $2 ELSE true END`` | ``a = $2``, or nothing |
 | ``a = coalesce($1, a)`` | ``a IS NOT NULL``, or ``a = $1`` |
 | ``WHERE 1 = 0`` | a one-time filter |
@@ -28,6 +28,7 @@ from exdbsql.engine.query.ir.expressions import (
     Compare,
     Const,
     Expr,
+    InList,
     IsNull,
     IsTruth,
     Logical,
@@ -37,13 +38,14 @@ from exdbsql.engine.query.ir.expressions import (
     true,
 )
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Project, Sort, provided_rels, rewrite, used_rels, walk
-from exdbsql.engine.query.ir.volatility import locks_rows
+from exdbsql.engine.query.ir.volatility import gives_the_same, locks_rows
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 _TRUE: Final = true()
 _FALSE: Final = Const(BOOLEAN, False, False)
+_PLAIN: Final = frozenset((InList, Call, Column, Const, Param))
 _CHOICES: Final = frozenset((Case, Coalesce))
 
 
@@ -91,6 +93,10 @@ def simplified(expr: Expr, statistics: Statistics) -> Expr:
             simpler = _unless_null(test, statistics) or expr
         case IsTruth(arg=Compare() as test, value=False, negated=True):
             simpler = _unless_null(test, statistics) or expr
+        case InList(arg=Param() | Const() | Call(name="cast", args=(Param() | Const(),)) as value, items=items):
+            if Column in classes and classes <= _PLAIN and gives_the_same(expr):
+                tests = (Compare(BOOLEAN, value.nullable or item.nullable, "==", item, value) for item in items)
+                simpler = Logical(BOOLEAN, expr.nullable, "or", (*tests, _FALSE))
         case Compare(op="==" | "<=" | ">=", left=Column() as column) if expr.right == column:
             return IsNull(BOOLEAN, False, column, True) if column.nullable else _TRUE
         case _ if not classes.isdisjoint(_CHOICES):

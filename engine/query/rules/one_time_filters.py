@@ -1,12 +1,13 @@
 """Separates the conditions that read no row of their query, which PostgreSQL calls a one-time filter.
 
-Such a filter runs first, and its input runs only if it holds. Where nothing could observe that order, the conditions
-stay ordinary ones, because a bare scan has faster forms. `constant_conditions` then finds those that are false.
+Such a filter runs first, and its input runs only if it holds. Where nothing could observe that order, conditions on
+parameters stay ordinary ones, because a bare scan has faster forms. `constant_conditions` finds those that are false.
 """
 
 from dataclasses import replace
+from functools import partial
 
-from exdbsql.engine.query.ir.expressions import Const, Expr, conjuncts, true
+from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, conjuncts, true
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Derived,
@@ -36,17 +37,22 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Rewrite WHERE, HAVING and ON."""
     if not any(_divided(node)[0] for node in walk(plan) if type(node) in (Filter, Join)):
         return plan
-    changed: Plan = map_plans(plan, _changed)
+    stream = plan
+    while hasattr(stream, "child"):
+        stream = stream.child
+    changed: Plan = map_plans(plan, partial(_changed, provided_rels(stream)))
     return changed
 
 
-def _changed(node: Plan) -> Plan:
+def _changed(outermost: frozenset[int], node: Plan) -> Plan:
+    """`outermost` has the relations of the main query. Further down, a one-time filter could hide an index from a join."""
     match node:
         case Filter(child=child) if provided_rels(child):
             guards, rest = _divided(node)
             guarded = Filter(child, rest) if rest else child
             is_bare = isinstance(child, Scan) and not holds_plan(rest) and not (guards and needs_guard(rest))
-            if guards and (_is_false(guards) or has_effects(node) or (not is_bare and is_observable(guarded))):
+            saves_rows = _is_false(guards) or (provided_rels(node) == outermost and _reads_state(guards))
+            if guards and (saves_rows or has_effects(node) or (not is_bare and is_observable(guarded))):
                 return _after_inner_guards(guarded, guards) or Filter(guarded, guards, is_one_time=True)
             if guards and rest:
                 return Filter(child, (*guards, *rest))
@@ -62,6 +68,13 @@ def _changed(node: Plan) -> Plan:
 
 def _is_false(guards: tuple[Expr, ...]) -> bool:
     return any(isinstance(guard, Const) and not guard.value for guard in guards)
+
+
+def _reads_state(guards: tuple[Expr, ...]) -> bool:
+    """Whether guards may be false for a reason that a plan variant cannot know."""
+    return not used_rels(guards) and any(
+        isinstance(part, (Plan, Clock)) or (isinstance(part, Call) and "txn" in part.template) for part in walk(guards)
+    )
 
 
 @recursive

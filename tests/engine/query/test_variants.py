@@ -96,6 +96,9 @@ def spelled(sql, values, as_literals):
         ("FROM t WHERE coalesce(c = $1, true) AND (id = $2) IS NOT FALSE", [(("c2", None), [2]), ((None, 8), [8])]),
         ("FROM t WHERE NOT ($1 = 1 AND id <> 3) AND ($1 = 1 OR id = 4)", [((1,), [3]), ((0,), [4]), ((None,), [])]),
         ("FROM t WHERE b IS NOT DISTINCT FROM $1", [((8,), [8]), ((None,), [2])]),
+        ("FROM t WHERE $1 IN (-1, a) AND $2 IN (-1, b)", [((7, -1), [7]), ((-1, 8), [8])]),
+        ("FROM t WHERE EXISTS (SELECT FROM u WHERE id = $1) ORDER BY id LIMIT 1", [((0,), []), ((1,), [1])]),
+        ("FROM t WHERE current_setting('timezone') = $1", [(("",), [])]),
         ("FROM t WHERE 1 = $1 ORDER BY id LIMIT 1", [((0,), []), ((1,), [1])]),
         ("FROM t LEFT JOIN u ON 1 = $1 AND u.id = 2 WHERE t.id < 2", [((0,), [1]), ((1,), [1])]),
         (
