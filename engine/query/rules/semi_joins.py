@@ -9,19 +9,20 @@ The rule also saves each uncorrelated subquery before its joins and scans are pl
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from math import inf
 from typing import Final
 
-from exdbsql.engine.query.ir.expressions import Compare, Exists, Expr, HasMatch, InSubquery, Logical, conjuncts
-from exdbsql.engine.query.ir.plan import Plan, Project, Scan, holds_plan, rewrite, used_rels, walk
+from exdbsql.engine.query.ir.expressions import Column, Compare, Exists, Expr, HasMatch, InSubquery, Logical, conjuncts
+from exdbsql.engine.query.ir.plan import Join, Plan, Project, Scan, holds_plan, rewrite, used_rels, walk
 from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.rules import join_order, pushdown
 from exdbsql.engine.query.rules.access_paths import best_path
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.correlation import keys_of, map_tests, may_replan
 from exdbsql.engine.query.rules.costs import INDEX_PROBE, cost, drivers
-from exdbsql.engine.query.rules.estimates import estimate
+from exdbsql.engine.query.rules.estimates import estimate, relations_of
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 _SMALL_TABLE: Final = 32
@@ -31,6 +32,8 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Decide for the filters of every scan, the innermost first."""
 
     def change(node: Plan) -> Plan:
+        if isinstance(node, Join) and node.kind == "inner" and holds_plan(node.conditions):
+            return pushdown.push(node, [one for test in node.conditions for one in _implied(test, node, statistics)])
         return _with_drivers(node, statistics) if isinstance(node, Scan) and holds_plan(node.filters) else node
 
     changed: Plan = rewrite(map_plans(plan, change), _saved)
@@ -67,6 +70,21 @@ def _with_drivers(scan: Scan, statistics: Statistics) -> Scan:
     if best is not None:
         filters[best : best + 1] = conjuncts(as_in[best])
     return replace(scan, filters=tuple(filters))
+
+
+def _implied(test: Expr, join: Join, statistics: Statistics) -> Iterator[Expr]:
+    """For a semi-join on columns of several tables, the IN over each table's columns that would drive it."""
+    if not isinstance(test, (InSubquery, HasMatch)) or used_rels(test.plan) or not _has_choice(test):
+        return
+    for rel, scan in relations_of(join).items():
+        places = [at for at, arg in enumerate(test.args) if isinstance(arg, Column) and arg.rel == rel]
+        if places and isinstance(scan, Scan) and isinstance(query := test.plan, Project):
+            args, keys, columns = zip(
+                *((test.args[at], query.exprs[at], query.columns[at]) for at in places), strict=True
+            )
+            listed = InSubquery(BOOLEAN, True, args, Project(query.child, keys, columns, len(keys)))
+            if (_cost_of_driving(scan, [listed], statistics) or inf) < cost(scan, statistics).total:
+                yield listed
 
 
 def _cost_of_driving(scan: Scan, conditions: list[Expr], statistics: Statistics) -> float | None:
