@@ -60,8 +60,10 @@ def keys_of(query: Plan, outer: AbstractSet[int]) -> Keys | None:
 
 
 def _needs_correlation(node: object) -> bool:
-    """A series can be too long to be read beyond the first match."""
-    return type(node) is Call and (node.name == "generate_series" or (rejects_values(node) and bool(used_rels(node))))
+    """A series can be too long to be read beyond the first match. `catalog_lookups` reads a catalog by its key."""
+    if type(node) is not Call:
+        return False
+    return node.name in ("generate_series", "system_rows") or (rejects_values(node) and bool(used_rels(node)))
 
 
 @recursive

@@ -17,7 +17,7 @@ from typing import Final, TypeAlias
 from exdbsql.engine.query.ir import expressions as e
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.ir.plan import Join, Plan, Scan, holds_plan, provided_rels, used_rels, walk
+from exdbsql.engine.query.ir.plan import Join, Plan, Scan, holds_plan, used_rels, walk
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.function_rows import function_rows
 from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
@@ -107,12 +107,6 @@ def _join_rows(join: Join, statistics: Statistics) -> float:
     keys = [e.Compare(BOOLEAN, True, "==", a, b) for a, b in zip(join.left_keys, join.right_keys, strict=True)]
     rows = left * right * share_of((*keys, *join.conditions), relations_of(join), statistics)
     return rows if join.kind == "inner" else max(rows, left, right if join.kind == "full" else 0.0)
-
-
-def rows_of_join_sides(plan: Plan, statistics: Statistics) -> dict[frozenset[int], float]:
-    """The rows of each side of each join, by the relations in it."""
-    sides = (side for node in walk(plan) if isinstance(node, Join) for side in (node.left, node.right))
-    return {provided_rels(side): estimate(side, statistics) for side in sides}
 
 
 def relations_of(*streams: Plan) -> dict[int, Plan]:

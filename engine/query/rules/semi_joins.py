@@ -26,6 +26,8 @@ from exdbsql.engine.query.rules.estimates import estimate, relations_of
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 _SMALL_TABLE: Final = 32
+_FEW_KEYS: Final = 32
+"""An IN with so few values stays even if they match many rows, because an ordered scan can merge their ranges."""
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
@@ -63,10 +65,12 @@ def _with_drivers(scan: Scan, statistics: Statistics) -> Scan:
     filters, least = list(scan.filters), cost(plain, statistics).total + estimate(plain, statistics) * INDEX_PROBE
     best = None
     for at in choices:
-        if (driving := _cost_of_driving(plain, conjuncts(as_in[at]), statistics)) is not None:
+        driving = _cost_of_driving(plain, conjuncts(as_in[at]), statistics)
+        if driving < least:
+            best, least = at, driving
+        lists = (part.plan for part in walk(filters[at]) if isinstance(part, InSubquery))
+        if driving < inf or any(estimate(query, statistics) > _FEW_KEYS for query in lists):
             filters[at] = as_match[at]
-            if driving < least:
-                best, least = at, driving
     if best is not None:
         filters[best : best + 1] = conjuncts(as_in[best])
     return replace(scan, filters=tuple(filters))
@@ -83,16 +87,14 @@ def _implied(test: Expr, join: Join, statistics: Statistics) -> Iterator[Expr]:
                 *((test.args[at], query.exprs[at], query.columns[at]) for at in places), strict=True
             )
             listed = InSubquery(BOOLEAN, True, args, Project(query.child, keys, columns, len(keys)))
-            if (_cost_of_driving(scan, [listed], statistics) or inf) < cost(scan, statistics).total:
+            if _cost_of_driving(scan, [listed], statistics) < cost(scan, statistics).total:
                 yield listed
 
 
-def _cost_of_driving(scan: Scan, conditions: list[Expr], statistics: Statistics) -> float | None:
-    """The cost of the best path with its subqueries, or None if it does not use the conditions."""
+def _cost_of_driving(scan: Scan, conditions: list[Expr], statistics: Statistics) -> float:
+    """The cost of the best path with its subqueries, or infinity if the conditions do not make it narrow."""
     path = best_path(replace(scan, filters=(*scan.filters, *conditions)), statistics)
-    if path is None or path.used.isdisjoint(conditions):
-        return None
-    if path.rows > statistics.row_count(scan.table) / 2:
+    if path is None or path.used.isdisjoint(conditions) or path.rows > statistics.row_count(scan.table) / 2:
         return inf
     queries = {one.plan for one in drivers(replace(scan, access=path.access)) if may_replan(one.plan)}
     return path.cost + sum(cost(join_order.apply(query, statistics), statistics).total for query in queries)

@@ -33,7 +33,7 @@ from exdbsql.schema.types.sql_types import BOOLEAN
 _OUTPUT: Final = -1
 """The relation number of a subquery's rows in the conditions that are about to enter it."""
 _CHEAPEST_PROBE: Final = 2 * join_costs.GET
-_FULL_SCAN: Final = 1000 * join_costs.ROW
+_FULL_SCAN: Final = 1000.0
 """The least cost of a set that reads a whole table. Under SERIALIZABLE, that read conflicts with every writer."""
 
 
@@ -92,10 +92,15 @@ class _Chooser:
     def _driven_scan(self, scan: p.Scan, loops: float, share: float) -> Plan:
         """A subquery that drives a scan is read whole. Under a LIMIT, testing the first rows can cost less."""
         driven = self.visit(_with_decided_drivers(scan), loops, share)
-        if share >= 1.0 or getattr(scan.access, "is_ordered", False) or used_rels(scan) or not may_move(scan):
+        if share >= 1.0 or used_rels(scan) or not may_move(scan):
             return driven
-        filters = map_tests((*scan.ensured, *scan.filters), as_exists)
-        tested = access_paths.choose(replace(scan, access=None, filters=filters, ensured=()), self._statistics)
+        if isinstance(access := scan.access, p.RangeAccess) and access.is_ordered:
+            if access.nulls_swapped or not holds_plan(access.alternatives):
+                return driven
+            tested = replace(scan, access=replace(access, alternatives=()))  # They only narrow the range.
+        else:
+            filters = map_tests((*scan.ensured, *scan.filters), as_exists)
+            tested = access_paths.choose(replace(scan, access=None, filters=filters, ensured=()), self._statistics)
         probing = self.visit(_with_decided_drivers(tested), loops, share)
         return min(driven, probing, key=lambda one: self._pricing.cost(one).of_share(share))
 
@@ -145,7 +150,7 @@ class _Chooser:
         if by_probes >= by_set:
             return None
         if is_filter or isinstance(test, HasMatch) or not any(one.nullable for one in (*keys, *test.args)):
-            return found
+            return _by_branch(found.plan)
         unknown = self._is_unknown(query, test.args[0], keys[0]) if len(keys) == 1 else None
         whens = unknown and ((found, e.true()), (unknown, e.null(BOOLEAN)))
         return e.Case(BOOLEAN, True, whens, e.Const(BOOLEAN, False, False)) if whens else None
@@ -174,6 +179,16 @@ class _Chooser:
         assert isinstance(planned, p.Project)
         found: Exists = self._in_expressions(planned.exprs[0], tests, is_filter=False)
         return found
+
+
+def _by_branch(query: Plan) -> Expr:
+    """EXISTS of a query. Each branch of a UNION gets its own, which stops at its first row."""
+    match query:
+        case p.Project(child=p.Derived(plan=p.SetOperation(op="UNION") as union)):
+            return _by_branch(union)
+        case p.SetOperation(op="UNION"):
+            return e.Logical(BOOLEAN, False, "or", (_by_branch(query.left), _by_branch(query.right)))
+    return Exists(BOOLEAN, False, query)
 
 
 def _uses_index(probe: Plan, outer: set[int]) -> bool:

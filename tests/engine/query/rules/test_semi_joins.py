@@ -65,6 +65,7 @@ def test_the_smaller_side_decides_the_rows_read(sizes, condition):
         ("id FROM a WHERE id IN (SELECT a FROM b) ORDER BY id LIMIT 2", [(3,), (6,)]),
         ("1 FROM a WHERE id IN (SELECT id FROM b WHERE a % 7 = 0) LIMIT 1", [(1,)]),
         ("count(*) FROM a JOIN a c ON c.g = a.g WHERE (a.id, c.id) IN (SELECT a, id FROM b WHERE g = 3)", [(10,)]),
+        ("id FROM a WHERE id IN (SELECT id FROM b WHERE a % 13 = 3) ORDER BY id LIMIT 2", [(3,), (4,)]),
         ("x IN (SELECT a FROM b) FROM a ORDER BY id LIMIT 4", [(False,), (False,), (True,), (None,)]),
         ("(SELECT count(*) FROM a WHERE id IN (SELECT a FROM b WHERE g = o.id)) FROM a o WHERE id = 3", [(4,)]),
         ("count(*) FROM a WHERE id = 3 AND EXISTS (SELECT FROM b WHERE b.id = a.id AND note::int > 0)", [(1,)]),
@@ -85,6 +86,8 @@ def test_a_subquery_with_a_limit_or_a_volatile_call_runs_once(sizes):
     assert run("SELECT id FROM a WHERE id = 999 AND id IN (SELECT id FROM b ORDER BY id LIMIT 900)").fetchall() == []
     run("SELECT id FROM a WHERE g = 3 AND (id, g) IN (SELECT a, g FROM b WHERE nextval('calls') > 0)").fetchall()
     assert run("SELECT currval('calls')").fetchall() == [(1000,)]
+    run("SELECT id FROM a WHERE (id, g) IN (SELECT a, g FROM b WHERE g = 3 AND nextval('calls') > 0)").fetchall()
+    assert run("SELECT currval('calls')").fetchall() == [(1010,)]
 
 
 def test_nulls_give_the_same_answers_without_the_rules(sizes, monkeypatch):
