@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, keys_since
+from exdbsql.engine.mvcc.scan_state import scan_state
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
 from exdbsql.engine.mvcc.storage import NEWEST, View
 from exdbsql.engine.mvcc.versions import Key
@@ -87,9 +88,7 @@ class RemovedEntries:
 
 def _remembered(view: View, index: Index) -> dict[object, Any]:
     """Return what a reader has learned about an index at its current snapshot."""
-    if not hasattr(view, "scan_state") or view.scan_state[0] != view.snapshot:
-        view.scan_state = view.snapshot, {}
-    known: dict[object, Any] = view.scan_state[1].setdefault(ref(index), {})  # a dropped index must not stay alive
+    known: dict[object, Any] = scan_state(view).setdefault(ref(index), {})  # a dropped index must not stay alive
     if len(known) > _MOST_REMEMBERED:
         known.clear()
     return known

@@ -7,6 +7,7 @@ the reader's snapshot after the transaction has ended or moved to a newer one.
 from collections.abc import Collection
 
 from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.scan_state import scan_state
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
@@ -18,9 +19,7 @@ def reader_of(transaction: Transaction, tables: Collection[str]) -> Transaction:
     reader.snapshot, reader.position = transaction.snapshot, transaction.position
     reader.given_values, reader.began_at = transaction.given_values, transaction.began_at
     reader.start_times = transaction.start_times
-    if not hasattr(transaction, "scan_state") or transaction.scan_state[0] != transaction.snapshot:
-        transaction.scan_state = transaction.snapshot, {}
-    reader.scan_state = transaction.scan_state
+    reader.scan_state = transaction.snapshot, scan_state(transaction)
     if isinstance(transaction, SerializableTransaction) and isinstance(reader, SerializableTransaction):
         reader.reads = transaction.reads  # the commit validates whatever has been read by then
     for store, overlay in transaction.by_table.items():

@@ -22,6 +22,7 @@ from exdbsql.engine.txn.index_scan import (
     scan,
     scan_mixed,
 )
+from exdbsql.engine.txn.old_searches import search_old
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
@@ -153,7 +154,10 @@ class Reads(View):
 
     def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> list[Any] | None:
         """Rows, or items, that include all matches in inverted indexes. None if there may be more than `most`."""
-        keys = store.search(branches, self.snapshot, self.by_table.get(store), most)
+        if self.snapshot < store.changed_at < NEWEST:
+            keys = search_old(self, store, branches, most, self._database.head[0])
+        else:
+            keys = store.search(branches, self.snapshot, self.by_table.get(store), most)
         if keys is None:
             return None
         rows = Reads.get_each(self, store, keys)

@@ -144,3 +144,21 @@ def test_returning_looks_up_the_rows_of_the_statement_start_without_copying_own_
         return lines
 
     assert cost(300) + 300 > cost(1200)
+
+
+def test_repeated_searches_in_an_inverted_index(sessions):
+    reader, writer, *_ = sessions
+    search = "SELECT id FROM g WHERE tags && ARRAY[7, 8, 9, -10] ORDER BY id + 0"
+
+    def cost(rows):
+        fill(writer, rows)
+        run_script(writer, "CREATE TABLE g AS SELECT id, ARRAY[id] AS tags FROM t; CREATE INDEX ON g USING gin (tags)")
+        run_script(reader, BEGIN)
+        for changed in ("id % 2 = 0", "id = 1", "id = 7", "id = 8"):
+            writer.execute(f"UPDATE g SET tags = ARRAY[-id] WHERE {changed}")
+            assert reader.execute(search).fetchall() == [(7,), (8,), (9,)]
+        lines = lines_of(reader, search).total()
+        run_script(reader, "ROLLBACK; DROP TABLE g")
+        return lines
+
+    assert cost(800) + 300 > cost(2400)

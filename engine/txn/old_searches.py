@@ -1,0 +1,42 @@
+"""Searches inverted indexes in a snapshot after which many rows have changed.
+
+Each changed row is a candidate of such a search. A reader that searches repeatedly therefore indexes the versions that
+it sees, in the way of own writes. It then needs only the candidates of later commits.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+from weakref import ref
+
+from exdbsql.engine.mvcc.inverted_scan import Branch
+from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.scan_state import scan_state
+from exdbsql.engine.mvcc.storage import View
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key
+
+_MANY_CANDIDATES: Final = 256
+_PLAIN_SEARCHES: Final = 2
+
+
+def search_old(
+    view: View, store: TableStore, branches: Sequence[Branch], most: int, published: int
+) -> list[Key] | None:
+    """Like `Storage.search` for a view. All commits up to the version `published` are complete."""
+    known = scan_state(view)
+    indexes, own = tuple(ref(index) for index, _ in branches), view.by_table.get(store)
+    searches, version, former = known.get(indexes, (0, view.snapshot, None))
+    keys = store.search(branches, version, own, most)
+    if keys is None:
+        return None
+    if former is not None:
+        others = store.search(branches, version, former, most)
+        return None if others is None else list(dict.fromkeys(keys + others))
+    if min(len(keys), store.version_count()) > _MANY_CANDIDATES:
+        if searches + 1 >= _PLAIN_SEARCHES:
+            changed = store.changed_keys(version, keys)
+            former = Overlay(store)
+            former.put_many(dict(zip(changed, store.get_many(changed, version), strict=True)))
+            version = published
+        known[indexes] = searches + 1, version, former
+    return keys
