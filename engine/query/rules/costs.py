@@ -170,7 +170,9 @@ class Pricing:
         left, right = self.cost(join.left), self.cost(join.right)
         left_rows, right_rows = self._rows(join.left), self._rows(join.right)
         if is_parameterized(join):
-            return left.plus(during=left_rows * right.total)
+            shared = {one for one in subqueries(join.right) if not used_rels(one.plan)}  # They run only once.
+            once = min(right.startup, sum(map(self.of_subquery, shared)))
+            return left.plus(once, left_rows * (right.total - once))
         conditions = [part for condition in join.conditions for part in conjuncts(condition)]
         if join.left_keys or any(isinstance(one, Compare) and one.op == "==" for one in conditions):
             entry = join_costs.HASH_UNIQUE if join.right_unique else join_costs.HASH_LISTS
