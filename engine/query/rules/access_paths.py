@@ -107,7 +107,11 @@ def _rank(path: Path) -> tuple[float, int, int]:
 
 def paths(scan: Scan, statistics: Statistics) -> list[Path]:
     """The paths that the filters of a scan allow. A lookup of a few unique keys makes the others needless."""
-    return _compared(_estimated_paths(scan, statistics), scan, statistics) if scan.filters else []
+    if not scan.filters:
+        return []
+    if (key := (scan.rel, scan.table, scan.keyed, *map(id, scan.filters))) not in statistics.matches:
+        statistics.matches[key] = scan, _compared(_estimated_paths(scan, statistics), scan, statistics)
+    return list(statistics.matches[key][1])  # The entry holds the scan, so that the ids stay unique.
 
 
 def _compared(found: list[Path], scan: Scan, statistics: Statistics) -> list[Path]:

@@ -361,3 +361,11 @@ def test_the_statistics_count_all_rows_of_one_call(connect):
     client.execute("SELECT k + id FROM t")
     found = client.execute("SELECT calls, rows FROM pg_stat_statements WHERE query = 'SELECT k + id FROM t'")
     assert found.fetchall() == [(1, ROWS)]
+
+
+@pytest.mark.parametrize("cursor_class", [psycopg.Cursor, psycopg.ClientCursor])
+def test_only_some_variants_of_a_statement_may_stream(connect, cursor_class):
+    cursor, ids = cursor_class(connect()), [(n,) for n in range(1, ROWS + 1)]
+    for order in ("up", "down") * 2:
+        cursor.execute("SELECT id FROM t ORDER BY CASE WHEN %s = 'up' THEN id ELSE -id END", (order,), prepare=True)
+        assert cursor.fetchall() == (ids if order == "up" else ids[::-1])
