@@ -17,6 +17,7 @@ from exdbsql.engine.query.ir.plan import Plan, Scan, provided_rels, used_rels
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.access_paths import Path, best_path, paths
 from exdbsql.engine.query.rules.common import Rule, Statistics
+from exdbsql.engine.query.rules.costs import INDEX_PROBE, Pricing, subqueries
 from exdbsql.engine.query.rules.equal_constants import fixed_side
 from exdbsql.engine.query.rules.estimates import covers_unique_key
 from exdbsql.engine.query.rules.join_keys import split_equality
@@ -52,10 +53,8 @@ class JoinMethods:
     def __post_init__(self) -> None:
         right, own = self.right, provided_rels(self.right)
         keys = {one: pair[1] for one in self.conditions if (pair := split_equality(one, self.left_rels, own))}
-        self._lookup_cost = inf
-        if isinstance(right, Scan) and right.access is None and self.conditions and (path := self._path(right, keys)):
-            self.path = path
-            self._lookup_cost = path.cost + path.rows * join_costs.FILTER * (1 + len(right.filters))
+        if isinstance(right, Scan) and right.access is None and self.conditions:
+            self.path = self._path(right, keys)
         self._build_cost, self._probe_cost = self._gathering(list(keys.values()))
         if self.is_correlated and self.path is None and isinstance(right, Scan) and not used_rels(right):
             self._build_cost /= RUNS
@@ -83,22 +82,37 @@ class JoinMethods:
         if self.is_lateral:
             return 0.0, self.right_cost + tests
         if not keys:
-            return self.right_cost, self.rows * join_costs.ROW + tests
+            storing = 0.0 if isinstance(self.right, Scan) else self.rows * join_costs.TUPLE
+            return self.right_cost + storing, self.rows * join_costs.ROW + tests
         unique = isinstance(self.right, Scan) and covers_unique_key(self.right, keys, self.statistics)
         return join_costs.by_hash(0.0, self.right, self.rows, self.right_cost, unique=unique), join_costs.PROBE
 
     def _gathered_cost(self, left_rows: float) -> float:
         return self._build_cost + left_rows * self._probe_cost
 
+    def _lookup_cost(self, left_rows: float) -> float:
+        if self.path is None:
+            return inf
+        assert isinstance(self.right, Scan)
+        found = left_rows * self.path.rows
+        tests = found * join_costs.FILTER * (1 + len(self.right.filters))
+        return left_rows * self.path.cost + tests + min(self._subquery_cost, found * INDEX_PROBE)
+
+    @cached_property
+    def _subquery_cost(self) -> float:
+        """The cost of the uncorrelated subqueries in a scan's filters. A few rows can probe them instead."""
+        price = Pricing(self.statistics).of_subquery
+        return sum(price(one) for one in subqueries(self.right) if not used_rels(one.plan))
+
     def cost(self, left_rows: float) -> float:
         """The cost of the cheapest method, without those of the left side and of the joined rows."""
         if side := self.lateral(left_rows):
             return left_rows * side.cost
-        return min(self._gathered_cost(left_rows), left_rows * self._lookup_cost)
+        return min(self._gathered_cost(left_rows), self._lookup_cost(left_rows))
 
     def lookup(self, left_rows: float) -> Path | None:
         """The index lookup, if that is the cheapest method."""
-        return self.path if left_rows * self._lookup_cost < self._gathered_cost(left_rows) else None
+        return self.path if self._lookup_cost(left_rows) < self._gathered_cost(left_rows) else None
 
     def lateral(self, left_rows: float) -> LateralSide | None:
         """The lateral form of the right side, if that is the cheapest method."""
