@@ -21,5 +21,4 @@ INSERT INTO wagtailcore_pagelogentry (label, action, data, timestamp, content_ch
 INSERT INTO wagtailsearch_indexentry (object_id, title_norm, content_type_id, autocomplete, title, body, title_text, body_text)
     SELECT id, 1.6, content_type_id, to_tsvector('simple', title), to_tsvector('english', title), '', title, '' FROM added;
 DROP VIEW added;
-SELECT setval('wagtailcore_page_id_seq', 200100), setval('wagtailcore_revision_id_seq', 200100);
-ANALYZE;
+SELECT setval('wagtailcore_page_id_seq', 200100), setval('wagtailcore_pagerevision_id_seq', 200100);
