@@ -1,6 +1,6 @@
 -- 200,000 pages in 200 sections. Each has a revision, a log entry and an entry in the search index.
-INSERT INTO auth_user (password, is_superuser, username, first_name, last_name, email, is_staff, is_active, date_joined)
-    SELECT '!', false, 'author' || n, '', '', '', true, true, now() FROM generate_series(4, 500) n;
+INSERT INTO auth_user (id, password, is_superuser, username, first_name, last_name, email, is_staff, is_active, date_joined)
+    SELECT n, '!', false, 'author' || n, '', '', '', true, true, now() FROM generate_series(4, 500) n;
 INSERT INTO wagtailcore_page
     SELECT page.* FROM wagtailcore_page model, generate_series(0, 199999) n, jsonb_populate_record(model, jsonb_build_object(
         'id', 100 + n, 'title', 'Article ' || n, 'draft_title', 'Article ' || n, 'slug', 'article-' || n,
