@@ -16,16 +16,10 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
 from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated
-from exdbsql.engine.query.rules import (
-    flatten,
-    inline_functions,
-    is_enabled,
-    optimise,
-    single_use_tables,
-    unused_outputs,
-)
+from exdbsql.engine.query.rules import is_enabled, optimise
 from exdbsql.engine.query.rules.common import Part
-from exdbsql.engine.query.rules.lock_check import checked, needs_check
+from exdbsql.engine.query.rules.invariants import checked, needs_check
+from exdbsql.engine.query.rules.subqueries import flatten, inline_functions, single_use_tables, unused_outputs
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle

@@ -65,8 +65,8 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.rules.index_conditions import is_null_value
-from exdbsql.engine.query.rules.index_searches import served_filters
+from exdbsql.engine.query.rules.access.index_conditions import is_null_value
+from exdbsql.engine.query.rules.access.index_searches import served_filters
 from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Sequence, Table

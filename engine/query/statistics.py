@@ -53,8 +53,8 @@ from exdbsql.engine.query.questions import (
     Execution,
     Question,
 )
-from exdbsql.engine.query.rules import access_paths
-from exdbsql.engine.query.rules.index_searches import SEARCH_SHARE, is_searchable
+from exdbsql.engine.query.rules.access import access_paths
+from exdbsql.engine.query.rules.access.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
 

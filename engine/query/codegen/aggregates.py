@@ -31,7 +31,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.rules.estimates import scans_by_rel
+from exdbsql.engine.query.rules.costing.estimates import scans_by_rel
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:

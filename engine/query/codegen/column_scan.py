@@ -13,7 +13,7 @@ from typing import Any, Final
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
-from exdbsql.engine.query.rules.nearest import threshold_of
+from exdbsql.engine.query.rules.access.nearest import threshold_of
 
 MOST_COLUMNS: Final = 4
 """With more columns a loop over the rows is as good."""

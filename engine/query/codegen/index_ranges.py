@@ -11,7 +11,7 @@ from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import RangeAccess, Scan, SeekAccess
-from exdbsql.engine.query.rules.index_conditions import is_null_value
+from exdbsql.engine.query.rules.access.index_conditions import is_null_value
 
 
 @immutable

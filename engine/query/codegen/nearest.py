@@ -1,4 +1,4 @@
-"""Generates the calls of batch forms for top-N sorts and for filters (:mod:`exdbsql.engine.query.rules.nearest`)."""
+"""Generates the calls of batch forms for top-N sorts and for filters (:mod:`exdbsql.engine.query.rules.access.nearest`)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.codegen.scans import ScanCompiler
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr
 from exdbsql.engine.query.ir.plan import Plan, Project, Scan, Sort, provided_rels, used_rels, walk
-from exdbsql.engine.query.rules.nearest import BatchUse, nearest_of, threshold_of
+from exdbsql.engine.query.rules.access.nearest import BatchUse, nearest_of, threshold_of
 from exdbsql.engine.query.runtime.batch_forms import BatchSearch
 
 if TYPE_CHECKING:

@@ -35,7 +35,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.rules.index_searches import served_filters
+from exdbsql.engine.query.rules.access.index_searches import served_filters
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import BOOLEAN

@@ -13,7 +13,7 @@ from exdbsql.engine.query.codegen.module import Frame, indented
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, ProjectSet, Scan
-from exdbsql.engine.query.rules.join_keys import keys_as_conditions
+from exdbsql.engine.query.rules.joins.join_keys import keys_as_conditions
 from exdbsql.schema.base.recursion import recursive
 
 

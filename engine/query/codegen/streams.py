@@ -42,7 +42,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import differs_per_call, needs_guard
-from exdbsql.engine.query.rules.join_keys import keys_as_conditions
+from exdbsql.engine.query.rules.joins.join_keys import keys_as_conditions
 from exdbsql.engine.query.runtime.pipelines import Spool, or_nulls
 from exdbsql.schema.base.recursion import recursive
 

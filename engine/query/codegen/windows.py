@@ -34,7 +34,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.library.growing_aggregates import GROWING, Growing
-from exdbsql.engine.query.rules.window_order import lookahead
+from exdbsql.engine.query.rules.ordering.window_order import lookahead
 from exdbsql.engine.query.runtime.ordered_rows import growing_prefixes
 from exdbsql.schema.types.sql_types import NUMERIC
 

@@ -18,10 +18,10 @@ from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, output_columns, provided_rels, rewrite, used_rels, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change
 from exdbsql.engine.query.ir.volatility import evaluated_parts
+from exdbsql.engine.query.rules.access.nearest import nearest_of
 from exdbsql.engine.query.rules.common import Statistics
-from exdbsql.engine.query.rules.costs import Pricing, is_blocking, subqueries
-from exdbsql.engine.query.rules.estimates import estimate
-from exdbsql.engine.query.rules.nearest import nearest_of
+from exdbsql.engine.query.rules.costing.costs import Pricing, is_blocking, subqueries
+from exdbsql.engine.query.rules.costing.estimates import estimate
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.registry import TYPES

@@ -26,37 +26,36 @@ from exdbsql.engine.query.ir.plan import (
     Window,
     walk,
 )
-from exdbsql.engine.query.rules import (
-    access_paths,
-    anti_joins,
-    catalog_lookups,
+from exdbsql.engine.query.rules.access import access_paths, catalog_lookups
+from exdbsql.engine.query.rules.common import Rule, Statistics
+from exdbsql.engine.query.rules.conditions import (
     common_conditions,
     constant_conditions,
-    early_stop,
     equal_constants,
-    extremes,
-    hashed_exists,
-    in_subqueries,
-    index_joins,
-    index_order,
-    join_keys,
-    join_order,
-    join_removal,
-    late_subqueries,
     one_time_filters,
-    plain_exists,
     pushdown,
-    rank_limits,
-    row_groups,
-    semi_joins,
-    subquery_filters,
-    subquery_limits,
-    subquery_probes,
-    unused_sort_keys,
     value_lists,
 )
-from exdbsql.engine.query.rules.common import Rule, Statistics
-from exdbsql.engine.query.rules.lock_check import checked, needs_check
+from exdbsql.engine.query.rules.invariants import checked, needs_check
+from exdbsql.engine.query.rules.joins import index_joins, join_keys, join_order, join_removal
+from exdbsql.engine.query.rules.ordering import (
+    early_stop,
+    extremes,
+    index_order,
+    rank_limits,
+    row_groups,
+    unused_sort_keys,
+)
+from exdbsql.engine.query.rules.sublinks import (
+    anti_joins,
+    hashed_exists,
+    in_subqueries,
+    late_subqueries,
+    plain_exists,
+    semi_joins,
+    subquery_probes,
+)
+from exdbsql.engine.query.rules.subqueries import subquery_filters, subquery_limits
 
 RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (constant_conditions.apply, (Filter, Join, Sort)),

@@ -10,7 +10,7 @@ from unittest.mock import patch
 
 import exdbsql
 from exdbsql.engine.query import rules
-from exdbsql.engine.query.rules import join_costs
+from exdbsql.engine.query.rules.costing import unit_costs
 from sqlgen.pairs import Disagreement
 from sqlgen.planned import Planned, with_literals, with_parameters
 
@@ -38,7 +38,7 @@ def _exdbsql(disabled=(), scan_cost=1, binds=False):
     def run(template, values):
         rules.disabled.update(disabled)
         try:
-            with patch.object(join_costs, "ROW", join_costs.ROW * scan_cost):
+            with patch.object(unit_costs, "ROW", unit_costs.ROW * scan_cost):
                 if binds:
                     return _answer(con, with_parameters(template), values)
                 return _answer(con, with_literals(template, values))

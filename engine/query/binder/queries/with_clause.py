@@ -1,6 +1,6 @@
 """Binds common table expressions (CTEs), including recursive, correlated and data-modifying ones.
 
-A CTE is computed once, unless `rules.single_use_tables` merges it into its reader. An unread CTE is computed only if it
+A CTE is computed once, unless `rules.subqueries.single_use_tables` merges it into its reader. An unread CTE is computed only if it
 modifies data. SEARCH, CYCLE and mutual recursion are not supported.
 """
 

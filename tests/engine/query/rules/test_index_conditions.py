@@ -5,7 +5,8 @@ import random
 import pytest
 
 import exdbsql
-from exdbsql.engine.query.rules import access_paths, index_paths, join_costs
+from exdbsql.engine.query.rules.access import access_paths, index_paths
+from exdbsql.engine.query.rules.costing import unit_costs
 from exdbsql.engine.query.runtime.patterns import regex_start
 from exdbsql.engine.query.runtime.regular_expressions import regexp_like
 
@@ -80,7 +81,7 @@ class Generator(random.Random):
 
 def compare(seed, monkeypatch, queries):
     made = Generator(seed)
-    monkeypatch.setattr(join_costs, "ROW", 1000.0)
+    monkeypatch.setattr(unit_costs, "ROW", 1000.0)
     monkeypatch.setattr(index_paths, "SOME_ROWS", 50)
     monkeypatch.setattr(access_paths, "_rank", lambda path: made.random())
     names = made.sample(sorted(COLUMNS), 3)

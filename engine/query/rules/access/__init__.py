@@ -1,0 +1,1 @@
+"""Matches conditions with indexes. Other rules ask `access_paths`."""

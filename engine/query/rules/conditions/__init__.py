@@ -1,0 +1,1 @@
+"""Simplifies conditions, derives new ones, and moves them towards the scans."""

@@ -1,0 +1,1 @@
+"""Estimates the rows and the cost of plans."""

@@ -1,0 +1,1 @@
+"""Chooses the order and the methods of joins."""

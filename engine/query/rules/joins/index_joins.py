@@ -1,0 +1,33 @@
+"""Turns a join with a table into index lookups for each left row, where `join_methods` finds that cheapest."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from exdbsql.engine.query.ir.plan import Join, Plan, Scan, provided_rels, used_rels
+from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.costing.costs import cost
+from exdbsql.engine.query.rules.costing.estimates import estimate
+from exdbsql.engine.query.rules.joins.join_methods import JoinMethods
+
+
+def apply(plan: Plan, statistics: Statistics) -> Plan:
+    """Choose the joins that use an index."""
+    found: Plan = map_plans(plan, lambda node: _index_join(node, statistics) if isinstance(node, Join) else node)
+    return found
+
+
+def _index_join(join: Join, statistics: Statistics) -> Join:
+    right = join.right
+    if join.kind == "full" or not join.conditions or not isinstance(right, Scan) or right.access is not None:
+        return join
+    left, rows, total = provided_rels(join.left), estimate(right, statistics), cost(right, statistics).total
+    methods = JoinMethods(
+        right, rows, total, join.conditions, left, statistics, is_lateral=bool(used_rels(right) & left)
+    )
+    path = methods.lookup(join.left_rows or estimate(join.left, statistics))
+    if path is None:
+        return join
+    probe = replace(right, filters=(*right.filters, *(one for one in join.conditions if one in path.ensured)))
+    rest = tuple(one for one in join.conditions if one not in path.ensured)
+    return replace(join, right=probe.by(path.access, path.ensured), conditions=rest)

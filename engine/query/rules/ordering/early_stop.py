@@ -1,0 +1,27 @@
+"""Lets LIMIT and FETCH FIRST stop early, by reading the rows for sorts, groups and windows in the order of an index.
+
+`ordered_input` passes the request down the plan. `ordered_joins` refuses it where sorting the matching rows costs less.
+"""
+
+from dataclasses import replace
+
+from exdbsql.engine.query.ir.plan import Limit, LimitWithTies, Plan, Project, leading_scan
+from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.costing.estimates import rows_wanted
+from exdbsql.engine.query.rules.ordering.ordered_input import OrderedInput
+from exdbsql.engine.query.rules.ordering.sort_keys import Demand
+
+
+def apply(plan: Plan, statistics: Statistics) -> Plan:
+    """Order the input of each LIMIT."""
+
+    def change(node: Plan) -> Plan:
+        if not isinstance(node, (Limit, LimitWithTies)) or node.limit is None:
+            return node
+        if isinstance(node.child, Project) and leading_scan(node.child.child):
+            return node
+        found = OrderedInput(statistics).rows(node.child, (), Demand(rows_wanted(node, statistics)))
+        return replace(node, child=found.plan) if found else node
+
+    changed: Plan = map_plans(plan, change)
+    return changed
