@@ -124,7 +124,9 @@ class _Run:
             self.change.indexes.pop(store, None)
             change = row_change(statement, before, old, made, table) if is_changed else None
             rows = store.rows_at(writes=dict.fromkeys(self.written.get(table.id, ()) if same_key(old, table) else ()))
-            if (rows or rows_differ) and (own_values or volatile_column(statement, made, table) is not None):
+            if (rows or rows_differ) and (
+                own_values or volatile_column(statement, made, table, or_stable=True) is not None
+            ):
                 raise refuse_computed_values(table) if rows_differ else rows_without_values(table.name)
             anew = rebuilt(store, table, made, rows, database.head[0] + 1, change, may_fail=may_fail)
             self.change.stores[table.id] = anew

@@ -22,6 +22,7 @@ from exdbsql.engine.ddl.alterations import (
     validating,
 )
 from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild, only_renames, refuse_by_rows
+from exdbsql.engine.ddl.inherited_indexes import inherited_indexes
 from exdbsql.engine.ddl.new_columns import (
     adding_value,
     computes_values,
@@ -32,7 +33,8 @@ from exdbsql.engine.ddl.new_columns import (
     without_value,
 )
 from exdbsql.engine.ddl.progress import in_slices
-from exdbsql.engine.ddl.rehearsal import FEW_ROWS
+from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
+from exdbsql.engine.ddl.widening import only_widens
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -44,10 +46,16 @@ from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.changes.composite_changes import drops_attributes
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
-from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, NamespaceStatement, RenameLabel
+from exdbsql.schema.model.ddl_statements import (
+    AlterTable,
+    AlterType,
+    DdlStatement,
+    NamespaceStatement,
+    RenameLabel,
+)
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import REPLICATED, IndexDef, Table
+from exdbsql.schema.model.table import REPLICATED, ForeignKey, IndexDef, Table
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -64,6 +72,8 @@ class Action:
         old, new: the table in each of them.
         is_shared: other transactions know the table.
         rows_differ: other nodes have other rows, so no row may decide the outcome.
+        base: the dictionary of the committed tables.
+        has_layouts: the database has feature level 3.
     """
 
     statement: DdlStatement
@@ -73,6 +83,8 @@ class Action:
     new: Table
     is_shared: bool
     rows_differ: bool
+    base: Dictionary
+    has_layouts: bool
 
     def row_change(self, transaction: object = None) -> RowChange:
         """The compiled function that converts and validates a row. Unchanged rows still satisfy the earlier checks."""
@@ -88,7 +100,32 @@ class Action:
         if not isinstance(self.statement, AlterTable) or self.statement.name != self.old.name:
             return set()
         changes = type_changes(self.statement)
-        return {one.name for one in changes if one.using or one.type != self.old.column(one.name).type}
+        retyped = {one.name for one in changes if one.using or one.type != self.old.column(one.name).type}
+        return retyped - self.widened_columns
+
+    @property
+    def widened_columns(self) -> set[str]:
+        """The columns that get another type and keep their values.
+
+        Below feature level 3, and on a node that converts its own rows for a snapshot, a key with another type is new.
+        """
+        old, new = self.old, self.new
+        is_own = isinstance(self.statement, AlterTable) and self.statement.name == old.name
+        changes = type_changes(self.statement) if is_own else []
+        found = {one.name for one in changes if only_widens(one, old.column(one.name), new.column(one.name))}
+        if self.rows_differ and not self.has_layouts:
+            return set()
+        if old.primary_key is not None and (self.rows_differ or not self.has_layouts):
+            found -= set(old.primary_key.columns)
+        return found
+
+    @property
+    def widened_old(self) -> Table:
+        """`old` with the new types of `widened_columns`."""
+        if not (widened := self.widened_columns):
+            return self.old
+        columns = (self.new.column(one.name) if one.name in widened else one for one in self.old.columns)
+        return replace(self.old, columns=tuple(columns))
 
     @property
     def needs_rewrite(self) -> bool:
@@ -111,12 +148,11 @@ def altered_by(
     _refuse_for_node_local(action)
     overlay = transaction.by_table.get(previous.store)
     own = {} if overlay is None else overlay.writes
-    has_new_keys, needs_rewrite = not same_key(action.old, action.new), action.needs_rewrite
+    has_new_keys, needs_rewrite = not same_key(action.widened_old, action.new), action.needs_rewrite
     checked = checked_indexes(action.made, action.new)
     added = [] if only_renames(action.statement) else [*checked - checked_indexes(action.before, action.old)]
     altered = replace(
         previous,
-        store=rebuilt(previous.store, action.new, action.made, {}, 0),
         source=previous.rows,
         is_rewritten=previous.is_rewritten or needs_rewrite,
         has_new_keys=previous.has_new_keys or has_new_keys,
@@ -128,15 +164,20 @@ def altered_by(
         altered.is_rewritten, change = True, None
         _compute_once(action, transaction, previous, altered, with_sequences())
     elif is_volatile or (own and altered.has_new_keys and (needs_rewrite or added)):
+        altered.store = rebuilt(previous.store, action.new, action.made, {}, 0)
         write_all_rows(action, transaction, previous, altered, {**previous.rows_by_new_key(), **own})
         return altered
     else:
         change = _convert(action, transaction, previous, altered, own) if needs_rewrite else None
+    lent = _make_private_table(action, previous, altered, checked if own else ())
+    added = [index for index in added if index.name not in lent]
     if action.is_shared and not (own or altered.is_rewritten):
-        _build_for_commit(action, transaction, altered.origin, added)
+        _build_for_commit(action, transaction, altered.origin, added, lent)
         return altered
     verified = {*added, *(_reading_computed(action, checked) if altered.changes != previous.changes else ())}
-    if verified or has_new_keys or own or not action.is_shared:
+    if own and altered.unbuilt is not None:
+        altered.filled()
+    elif verified or has_new_keys or own or not action.is_shared:
         rows = altered.rows_by_new_key()
         for key in own:
             rows.pop(key, None)
@@ -148,9 +189,42 @@ def altered_by(
     return altered
 
 
+def _make_private_table(
+    action: Action, previous: AlteredTable, altered: AlteredTable, checking_writes: Collection[IndexDef]
+) -> set[str]:
+    """Set `altered.store`, and return the names of the indexes that borrow their entries.
+
+    A borrowed table includes the rows that the transaction has overwritten. These need not fit a new index among
+    `checking_writes`, so such an index needs a copy of the table.
+    """
+    origin = altered.origin
+    keeps_rows = action.is_shared and not (altered.is_emptied or altered.has_new_keys) and origin.count() > 0
+    if keeps_rows and (projection := altered.mapping.projection(origin.definition)) is not None:
+        lent = inherited_indexes(origin, action.base, action.new, action.made, altered.mapping)
+        if lent is not None and all(lent[index.name] for index in checking_writes):
+            altered.borrow(action.new, action.made, projection, lent)
+            return set(filter(lent.get, lent))
+    altered.store = rebuilt(previous.store, action.new, action.made, {}, 0)
+    return set()
+
+
+def _new_foreign_keys(action: Action) -> tuple[ForeignKey, ...]:
+    """The added foreign keys that an existing row may violate. An added column without a default is NULL."""
+    old, new = action.old, expanded(action.new)
+    return tuple(
+        key
+        for key in new.foreign_keys
+        if (key.columns, key.parent_columns, key.is_valid)
+        not in [(one.columns, one.parent_columns, one.is_valid) for one in old.foreign_keys if one.name == key.name]
+        and any(old.has_column(name) or new.column(name).default is not None for name in key.columns)
+    )
+
+
 def _refuse_for_node_local(action: Action) -> None:
     statement, old, new = action.statement, action.old, action.new
     if action.rows_differ and not isinstance(statement, AlterType) and not only_renames(statement):
+        if action.has_layouts and not _new_foreign_keys(action):
+            old = replace(action.widened_old, foreign_keys=new.foreign_keys)
         refuse_by_rows(old, new, action.before.indexes_of(old.name), action.made.indexes_of(new.name))
     if action.rows_differ and drops_attributes(statement):
         raise DdlNotSupportedError(
@@ -183,7 +257,7 @@ def write_all_rows(
     if volatile is not None:
         move_writes(transaction, altered.store, seen, without_value(action.old, volatile))
         return
-    has_new_keys = not same_key(action.old, action.new)
+    has_new_keys = not same_key(action.widened_old, action.new)
     change = action.row_change(transaction)
     writes = rekeyed(previous.store, altered.store, {key: row for key, row in seen.items() if row is not None}, change)
     move_writes(transaction, altered.store, writes if has_new_keys else {**dict.fromkeys(seen), **writes}, None)
@@ -338,12 +412,16 @@ def _reading_computed(action: Action, indexes: Iterable[IndexDef]) -> list[Index
     ]
 
 
-def _build_for_commit(action: Action, transaction: "Transaction", origin: TableStore, checked: list[IndexDef]) -> None:
+def _build_for_commit(
+    action: Action, transaction: "Transaction", origin: TableStore, checked: list[IndexDef], lent: set[str]
+) -> None:
     """Build new indexes on the committed table, where the commit finds them. Those in `checked` may raise errors."""
     wanted = set(checked)
     if origin.count() > FEW_ROWS and active_overrides() is None and not only_renames(action.statement):
         wanted |= set(action.made.indexes_of(action.new.name)) - set(action.before.indexes_of(action.old.name))
+    wanted = {index for index in wanted if index.name not in lent}
     for index in sorted(wanted, key=lambda index: index.name) if origin.count() else ():
+        finish_conversion(transaction._database, origin)
         build_index(origin, index, action.made, may_fail=not action.rows_differ, builder=transaction.rehearsal())
 
 
@@ -360,7 +438,7 @@ def _verify_indexes(action: Action, transaction: "Transaction", rows: dict[Key, 
 def move_writes(
     transaction: "Transaction", private: TableStore, own: Mapping[Key, Row | None], change: RowChange | None
 ) -> None:
-    """Repeat the transaction's writes in a private table, which has only the rows that were not written."""
+    """Repeat the transaction's writes in a private table."""
     moved = transaction.by_table[private] = Overlay(private)
     for key, row in own.items():
         moved.put_many({key: row if row is None or change is None else change(row)})

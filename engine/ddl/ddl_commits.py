@@ -58,6 +58,7 @@ def is_repeatable(transaction: Transaction) -> bool:
     catalog = transaction.catalog
     return (
         catalog is not None
+        and not catalog.truncated
         and transaction.temporary is transaction.temporary_before
         and not (commits.changes_of(transaction) or transaction.replaced_tables() or transaction.shared)
         and not (isinstance(transaction, SerializableTransaction) and transaction.has_unlisted_reads)
@@ -176,7 +177,7 @@ def public_reads(catalog: PrivateCatalog, reads: ReadSet) -> ReadSet:
     """Map reads to the shared tables. Reading a private copy counts as scanning its original."""
     public: ReadSet = {}
     for store, read in reads.items():
-        if store.changed_at > 0:
+        if store.is_committed:
             public.setdefault(store, read)
         elif (origin := catalog.shared.get(store.definition.id)) is not None:
             whole = public[origin] = TableReads()
@@ -237,7 +238,8 @@ def _check_growth(database: EngineState, catalog: PrivateCatalog, changes: Chang
     dropped = [
         catalog.shared[old.id] for old, new in changed_tables(catalog.base, catalog.dictionary) if old and not new
     ]
-    before, after = [*dropped, *(one.origin for one in rewritten)], [one.filled() for one in rewritten]
+    before = [*dropped, *(one.origin for one in rewritten)]
+    after = [one.filled() if one.unbuilt is None else one.store for one in rewritten]
     with database.commit_lock:
         database.check_rewrite(before, after, changes)
 

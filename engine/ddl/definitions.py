@@ -59,6 +59,7 @@ class SchemaOwner(Protocol):
     memory_limit: int | None
     memory_used: int
     unpruned: dict[TableStore, None]
+    converting: dict[TableStore, None]
     links: ForeignKeyGraph
     code: SchemaCode
     sequences: SequenceValues
@@ -228,6 +229,7 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     version = database.head[0] + 1
     for old, (anew, change) in schema_change.rebuilt_tables.items():
         _move_what_is_set_aside(old, anew, change)
+        _take_over(database, anew)
     for store in schema_change.dropped:
         _drop(database, store)
     for table in filter(None, map(made.table_by_id, schema_change.touched)):
@@ -258,6 +260,15 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
         if name not in made.databases:
             database.on_database_removed(name)
     database.dictionary = made
+
+
+def _take_over(database: SchemaOwner, store: TableStore) -> None:
+    if store.inheritance is not None:
+        store.inheritance.complete(store.rebuilt_at)
+        store.inheritance = None
+    if store.is_converting:
+        database.converting[store] = None
+    database.unpruned[store] = None
 
 
 def with_new_triggers(before: Dictionary, schema_change: SchemaChange) -> list[TableStore]:
@@ -315,4 +326,5 @@ def _drop(database: SchemaOwner, store: TableStore) -> None:
     store.dropped = True
     store.arm_disposals()
     database.unpruned.pop(store, None)
+    database.converting.pop(store, None)
     database.memory_used -= store.size

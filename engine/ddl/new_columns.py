@@ -30,15 +30,19 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
 
 
-def volatile_column(statement: DdlStatement, made: Dictionary, new: Table) -> int | None:
-    """Return the position of a column that this action adds with a volatile default, or None."""
+def volatile_column(statement: DdlStatement, made: Dictionary, new: Table, *, or_stable: bool = False) -> int | None:
+    """Return the position of a column that this action adds with a volatile default, or None.
+
+    A stable default, such as now(), has one value for all older rows, and counts only with `or_stable`.
+    """
     if not isinstance(statement, AlterTable) or statement.name != new.name:
         return None
     action = statement.actions[0]
     if not isinstance(action, AddColumn) or not new.has_column(action.column.name):
         return None
     position = new.column_index(action.column.name)
-    return position if compiler().default_is_volatile(made, new, position) else None
+    is_constant = not compiler().default_is_volatile(made, new, position)
+    return None if is_constant or (not or_stable and compiler().default_is_stable(made, new, position)) else position
 
 
 def computes_values(statement: DdlStatement, before: Dictionary, old: Table) -> bool:
@@ -95,9 +99,6 @@ def with_key_last(statement: DdlStatement, before: Dictionary) -> DdlStatement:
 def adding_value(transaction: "Transaction", catalog: "PrivateCatalog", table: Table, position: int) -> RowChange:
     """The function that puts a new value of a volatile default into a row, and checks the row."""
     value = compiler().default_function(table, catalog, position)
-    if compiler().default_is_clock_alone(catalog.dictionary, table, position):
-        moment = value(transaction)
-        value = lambda _: moment  # one moment for all rows of the statement
     valid = tuple(check for check in table.checks if check.is_valid)
     accepted = compiler().accepted_function(replace(table, checks=valid), catalog)
     return lambda row: accepted((*row[:position], value(transaction), *row[position + 1 :]), transaction)

@@ -94,7 +94,8 @@ def _with_tables(
         if old is not None and new is not None:
             is_shared = old.id in catalog.shared
             rows_differ = in_cluster and is_shared and new.kind is not REPLICATED
-            actions.append(Action(statement, before, old, made, new, is_shared, rows_differ))
+            has_layouts = transaction._database.records_layouts
+            actions.append(Action(statement, before, old, made, new, is_shared, rows_differ, catalog.base, has_layouts))
         elif new is not None:
             own[new.id] = rebuilt(TableStore(new, 0, sized=transaction.counts_memory), new, made, {}, 0)
         elif old is not None:
@@ -117,15 +118,15 @@ def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: A
     """The table after an action, or None if the transaction goes on using the committed table."""
     old, new, store = action.old, action.new, catalog.store_of(action.old)
     if (
-        store.changed_at > 0
+        store.is_committed
         and is_same_table(old, new)
         and action.before.indexes_of(old.name) == action.made.indexes_of(new.name)
         and not computes_values(action.statement, action.before, old)
     ):
         return None
-    if store.rebuilt_at > transaction.snapshot:
+    if not transaction.can_read(store):
         raise constraints.altered_table_conflict(store.name)
-    if store.changed_at > 0 and only_validates(action.statement) and not action.rows_differ:
+    if store.is_committed and only_validates(action.statement) and not action.rows_differ:
         # Other transactions check their rows against a NOT VALID constraint, so they may go on writing.
         check = action.row_change()
         for rows in in_slices(transaction, f"checking table {store.name}", transaction.rows(store)):
@@ -154,6 +155,10 @@ def _check_new_references(transaction: "Transaction", catalog: PrivateCatalog, a
     for reference in catalog.graph.outgoing.get(store, ()):
         key = reference.key
         if key.is_valid and (key not in action.old.foreign_keys or columns.intersection(key.columns)):
+            if _has_only_nulls(catalog, reference):
+                own = transaction.by_table[store].writes.values() if store in transaction.by_table else ()
+                _check_rows(transaction, catalog, reference, [*filter(None, own)])
+                continue
             _check_reference(transaction, catalog, reference)
             if action.new.id in catalog.altered:
                 catalog.altered[action.new.id].has_new_references = True
@@ -162,11 +167,23 @@ def _check_new_references(transaction: "Transaction", catalog: PrivateCatalog, a
             _check_reference(transaction, catalog, reference)
 
 
+def _has_only_nulls(catalog: PrivateCatalog, reference: Reference) -> bool:
+    """Whether the referencing columns are new, and NULL in every committed row."""
+    altered = catalog.altered.get(reference.child.definition.id)
+    return altered is not None and all(altered.mapping.sources[at].is_null for at in reference.child_positions)
+
+
 def _check_reference(transaction: "Transaction", catalog: PrivateCatalog, reference: Reference) -> None:
     child = reference.child
-    if child.rebuilt_at > transaction.snapshot:
+    if not transaction.can_read(child):
         raise constraints.altered_table_conflict(child.name)
     rows = _rows_of(transaction, child, catalog.altered.get(child.definition.id))
+    _check_rows(transaction, catalog, reference, rows)
+
+
+def _check_rows(
+    transaction: "Transaction", catalog: PrivateCatalog, reference: Reference, rows: Collection[Row]
+) -> None:
     if rows:
         catalog.filled(reference.parent.definition.id)
         for some in in_slices(transaction, f"checking constraint {reference.key.name}", rows):

@@ -92,7 +92,8 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
     with database.commit_lock:
         base, shared, links = database.dictionary, database.tables_by_id, database.links
     first_id = base.next_table_id + id_gap
-    made = (replace(base, next_table_id=first_id) if id_gap else base).with_all(catalog.steps)
+    # TRUNCATE changes no definition, but the plans for its private tables need a dictionary of their own.
+    made = (replace(base, next_table_id=first_id) if id_gap or catalog.truncated else base).with_all(catalog.steps)
     changed = changed_tables(base, made)
     tables = _own_tables(catalog, made, shared)
     if any(old is None and new is not None and new.id not in tables for old, new in changed) or any(

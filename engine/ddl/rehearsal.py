@@ -5,6 +5,7 @@ from contextlib import closing, contextmanager
 from typing import Final
 
 from exdbsql.engine.builds.builder import Builder, Builds, Completion
+from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.ddl.stores import altered_store, has_new_index_keys
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
@@ -17,6 +18,7 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
@@ -28,6 +30,8 @@ FEW_ROWS: Final = 5000
 def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
     """Whether the commit of a transaction's DDL could keep the commit lock for long, on any node."""
     for altered in catalog.altered.values():
+        if altered.unbuilt == [] or altered.is_truncated:
+            continue
         origin, store = altered.origin, altered.store
         before = {*unique_definitions(origin.definition), *catalog.base.indexes_of(origin.name)}
         after = {*unique_definitions(store.definition), *catalog.dictionary.indexes_of(store.name)}
@@ -37,6 +41,18 @@ def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
             if rows_differ or origin.count() > (0 if is_costly else FEW_ROWS):
                 return True
     return False
+
+
+def finish_conversion(database: EngineState, store: TableStore) -> None:
+    """Rewrite the inherited rows of a table in steps. A build would convert them all under the commit lock."""
+    pacing = Pacing(database)
+    for _ in range(store.count() // FEW_ROWS + 1):
+        with database.commit_lock:
+            if store not in database.converting:
+                return
+            database.convert_some(store, FEW_ROWS)
+        give_way()
+        pacing.pause()
 
 
 @in_own_context
@@ -61,7 +77,9 @@ def rehearse(
     for change in resolved.tables:
         old, table = stores.get(change.table_id), made.table_by_id(change.table_id)
         if old is not None and table is not None:
-            altered_store(database, old, table, made, change, written.get(table.id, ()), builder, verifies)
+            if not change.is_emptied:
+                finish_conversion(database, old)
+            altered_store(database, old, dictionary, table, made, change, written.get(table.id, ()), builder, verifies)
 
 
 @in_own_context
@@ -104,7 +122,9 @@ def _verified_tables(
             continue
         if has_new_index_keys(old, made, change) or (keys and old.functional_indexes):
             builder = transaction.rehearsal()
-            tables[table.id] = altered_store(database, old, table, made, change, keys, builder, has_new_index_keys)[0]
+            tables[table.id], _ = altered_store(
+                database, old, catalog.base, table, made, change, keys, builder, has_new_index_keys
+            )
     return tables
 
 

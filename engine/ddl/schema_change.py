@@ -87,7 +87,15 @@ def _alter(
     verifies: Verifies,
 ) -> None:
     store, indexes = altered_store(
-        database, old, table, schema_change.made, change, written.get(table.id, ()), builder, verifies
+        database,
+        old,
+        database.dictionary,
+        table,
+        schema_change.made,
+        change,
+        written.get(table.id, ()),
+        builder,
+        verifies,
     )
     if store is old:
         schema_change.indexes[old] = indexes
@@ -153,5 +161,25 @@ def _relied_on(
     is_replaced = mapping is not None and any(old.newest(key) is not None for key in written.get(change.table_id, ()))
     for reference in schema_change.links.incoming.get(store, ()):
         is_computed = mapping is not None and any(mapping.sources[at].is_computed for at in reference.parent_positions)
-        if change.is_emptied or is_replaced or is_computed:
+        if (
+            change.is_emptied
+            or is_computed
+            or (is_replaced and not _keeps_values(database, reference, change, written))
+        ):
             yield reference
+
+
+def _keeps_values(database: SchemaOwner, reference: Reference, change: TableChange, written: Written) -> bool:
+    """Whether the written rows keep what an unchanged, valid foreign key references, so that it needs no scan."""
+    old, child = database.tables_by_id[change.table_id], database.tables_by_id.get(reference.child.definition.id)
+    projection = None if change.mapping is None or change.has_new_keys else change.mapping.projection(old.definition)
+    is_unchanged = child is not None and reference.key.is_valid and reference.key in child.definition.foreign_keys
+    return (
+        is_unchanged
+        and projection is not None
+        and all(
+            row is not None and reference.parent_value(row) == reference.parent_value(projection.convert(before))
+            for key, row in written[change.table_id].items()
+            if (before := old.newest(key)) is not None
+        )
+    )

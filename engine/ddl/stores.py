@@ -5,16 +5,22 @@ from functools import partial
 from typing import Protocol
 
 from exdbsql.engine.builds.builder import Builder
+from exdbsql.engine.ddl.inherited_indexes import Inherited, inherited_indexes
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.inverted_index import with_companions
-from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed, succeeding, unique_definitions
+from exdbsql.engine.txn.rebuilds import (
+    build_index,
+    duplicate_key,
+    empty_index,
+    rekeyed,
+    share_history,
+    unique_definitions,
+)
 from exdbsql.engine.txn.resolved_ddl import TableChange
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.schema.errors import ProtocolError
@@ -56,6 +62,7 @@ def new_store(database: StoreOwner, table: Table) -> TableStore:
 def altered_store(
     database: StoreOwner,
     old: TableStore,
+    before: Dictionary,
     table: Table,
     made: Dictionary,
     change: TableChange,
@@ -74,18 +81,62 @@ def altered_store(
     """
     rows_differ = database.in_cluster and table.kind is not REPLICATED  # R2: other nodes have other rows
     may_fail = not rows_differ and verifies(old, made, change)
+    mapping = RowMapping.unchanged(table) if change.is_kept else change.mapping
+    may_inherit = mapping is not None and not change.has_new_keys and old.count() > 0
+    inherited = inherited_indexes(old, before, table, made, mapping) if mapping and may_inherit else None
     if change.is_kept:
-        return old, indexes_for(old, table, made, may_fail=may_fail, builder=builder)
-    store = new_store(database, table)
-    if change.mapping is not None:
-        _fill(
-            store, old, change.mapping, frozenset(() if change.has_new_keys else written), change.has_new_keys, builder
-        )
-    succeeding(old, store, made, Builder() if change.mapping is None else builder, may_fail=may_fail)
-    if change.has_new_keys:  # even if they have the types of the old ones
-        store.touched, store.reserved = {}, Reservations()
-        store.distributed = None if old.distributed is None else Dots()
+        renamed = _renamed_indexes(old, table, made, inherited or {})
+        return old, indexes_for(old, table, made, renamed, may_fail=may_fail, builder=builder)
+    store, without = new_store(database, table), frozenset(() if change.has_new_keys else written)
+    if mapping is None or without:  # The table is complete only with the commit's rows, which get the next version.
+        store.changed_at += 1
+    store.rebuilt_at = store.changed_at
+    store.indexes = {}  # Those of its unique constraints have no entries.
+    if not change.has_new_keys:
+        share_history(old, store)
+    known: dict[str, Index] = {}
+    if mapping is None:
+        builder = Builder()
+        if table == old.definition and not change.has_new_keys:
+            store.follow(old)
+    elif inherited is None:
+        _fill(store, old, mapping, without, change.has_new_keys, builder)
+    else:
+        known = _inherit(store, old, made, mapping, without, inherited, builder)
+    store.adopt_indexes(indexes_for(store, table, made, known, may_fail=may_fail, builder=builder))
     return store, store.indexes
+
+
+def _renamed_indexes(old: TableStore, table: Table, made: Dictionary, inherited: Inherited) -> dict[str, Index]:
+    """The indexes of a kept table that continue under another name."""
+    if all(index is None or index.name == name for name, index in inherited.items()):
+        return {}
+    wanted = [*unique_definitions(table), *with_companions(table, made)]
+    staying = {one.name for one in wanted if one.name in old.indexes and _is(old.indexes[one.name], one)}
+    return {name: index for name, index in inherited.items() if index and staying.isdisjoint((name, index.name))}
+
+
+def _inherit(
+    store: TableStore,
+    old: TableStore,
+    made: Dictionary,
+    mapping: RowMapping,
+    without: frozenset[Key],
+    inherited: Inherited,
+    builder: Builder,
+) -> dict[str, Index]:
+    """Give `store` its rows, and return the indexes that need no build. The build of another needs built rows."""
+    table, projection = store.definition, mapping.projection(old.definition)
+    inheritance, indexes = store.inherit(old, without), {}
+    if projection is not None and all(inherited.values()):
+        inheritance.rows(projection)
+    else:
+        _fill(store, old, mapping, without, False, builder)
+    for definition in [*unique_definitions(table), *with_companions(table, made)]:
+        if (former := inherited[definition.name]) is not None:
+            indexes[definition.name] = empty_index(store, definition, made)
+            inheritance.entries(indexes[definition.name], former)
+    return indexes
 
 
 def _fill(

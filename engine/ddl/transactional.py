@@ -1,9 +1,11 @@
 """Executes DDL inside an open transaction."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 
 from exdbsql.engine.ddl.private_catalog import execute_privately
 from exdbsql.engine.ddl.temporary import changes_used_type, execute_temporary, for_temporary, without_objects
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.state import EngineState
@@ -14,17 +16,13 @@ from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
 
 def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
-    catalog, temporary, below = transaction.catalog, transaction.temporary, transaction.below
+    temporary, below = transaction.temporary, transaction.below
     if (own := for_temporary(statement, below)) is not None:
         transaction.temporary = execute_temporary(transaction, temporary, own, below)
         return
     if database.before_ddl is not None:
         database.before_ddl()
-    if catalog is None:
-        with database.commit_lock:  # dictionary and tables that belong together
-            _check_written_tables(transaction)
-            base = database.dictionary
-            catalog = PrivateCatalog(base, base, database.tables_by_id, graph=database.links)
+    catalog = private_catalog_of(database, transaction)
     by_table = dict(transaction.by_table)
     try:
         made = execute_privately(transaction, catalog, statement, in_cluster=database.in_cluster)
@@ -42,13 +40,25 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
         transaction.catalog = made
 
 
-def _check_written_tables(transaction: Transaction) -> None:
+def private_catalog_of(
+    database: EngineState, transaction: Transaction, used: Iterable[TableStore] = ()
+) -> PrivateCatalog:
+    """Return the transaction's catalog, or a new one. ConflictError says that it would lack a table that is `used`."""
+    if transaction.catalog is not None:
+        return transaction.catalog
+    with database.commit_lock:  # dictionary and tables that belong together
+        _check_used_tables([*used, *(overlay.store for overlay in transaction.overlays)])
+        base = database.dictionary
+        return PrivateCatalog(base, base, database.tables_by_id, graph=database.links)
+
+
+def _check_used_tables(stores: list[TableStore]) -> None:
     """From its first DDL on, a table that is not among the transaction's own counts as dropped by itself, and what
     it wrote there with it.
     """
-    for overlay in transaction.overlays:
-        if overlay.store.dropped and not overlay.store.definition.is_temporary:
-            raise constraints.missing_table_conflict(overlay.store.name)
+    for store in stores:
+        if store.dropped and not store.definition.is_temporary:
+            raise constraints.missing_table_conflict(store.name)
 
 
 def drop_temporary(transaction: Transaction) -> None:

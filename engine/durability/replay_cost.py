@@ -33,8 +33,9 @@ class ReplayCost:
     def __init__(self, database: EngineState) -> None:
         self.total_s = 0.0
         self._database = database
+        # A disposal identifies the entries of an index, which another definition may inherit.
         self._row_s = WeakKeyDictionary(
-            {index: ROW_S for store in database.tables.values() for index in store.indexes.values()}
+            {index.disposal: ROW_S for store in database.tables.values() for index in store.indexes.values()}
         )
 
     def add(self, before: Definitions) -> None:
@@ -46,14 +47,14 @@ class ReplayCost:
                 continue
             store = database.tables[new.name]
             is_kept = old is not None and before.tables[old.name] is store
-            if old is None or not is_kept or (old.checks, old.foreign_keys) != (new.checks, new.foreign_keys):
+            if not (is_kept or store.is_converting):
                 cost_s += store.count() * ROW_S
             for index in store.indexes.values():
-                if index not in self._row_s:
-                    self._row_s[index] = ROW_S + (
+                if index.disposal not in self._row_s:
+                    self._row_s[index.disposal] = ROW_S + (
                         _expression_s(index, store) if index.is_computed or index.is_inverted else 0.0
                     )
-                    cost_s += store.count() * self._row_s[index]
+                    cost_s += store.count() * self._row_s[index.disposal]
         self.total_s += cost_s
 
     def load_s(self) -> float:
@@ -61,7 +62,7 @@ class ReplayCost:
         return sum(map(self._table_load_s, self._database.tables.values()))
 
     def _table_load_s(self, store: TableStore) -> float:
-        indexes_s = sum(self._row_s.get(index, ROW_S) for index in list(store.indexes.values()))
+        indexes_s = sum(self._row_s.get(index.disposal, ROW_S) for index in list(store.indexes.values()))
         return CHANGE_S + store.count() * (ROW_S + indexes_s)
 
 

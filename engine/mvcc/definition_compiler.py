@@ -47,7 +47,7 @@ class DefinitionCompiler:
     check_is_volatile: Callable[[Dictionary, Table, Check], bool]
     change_is_volatile: Callable[[Dictionary, Table, str], bool]
     default_is_volatile: Callable[[Dictionary, Table, int], bool]
-    default_is_clock_alone: Callable[[Dictionary, Table, int], bool]
+    default_is_stable: Callable[[Dictionary, Table, int], bool]
     check_definitions: Callable[[Dictionary, Dictionary], None]
     check_views: Callable[[Dictionary, Dictionary], None]
     check_view: Callable[[View, Dictionary], list[str]]

@@ -6,12 +6,14 @@ functions take no lock, so a concurrent commit can make a result inexact.
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
+from collections.abc import Reversible
 from functools import lru_cache
-from itertools import accumulate, chain, islice
+from itertools import accumulate
 from random import Random
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.atomic import last_of
+from exdbsql.engine.mvcc.atomic import first_of, last_of
+from exdbsql.engine.mvcc.converting_rows import ConvertingRows
 from exdbsql.engine.mvcc.entries import ColumnEntries, count_keys
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.index import Index
@@ -148,19 +150,20 @@ def _distinct_prefixes(ordered: SortedBlocks, width: int) -> float:
 
 def sample(store: "TableStore", size: int) -> list[Row]:
     """See `Storage.sample`. A large table whose row ids have wide gaps is sampled at both ends."""
-    rows = store._rows.values()
+    rows = store._rows
+    stored: Any = rows.earlier_keys() if isinstance(rows, ConvertingRows) else rows
     if len(rows) > _LISTED_ROWS:
-        keys = _row_ids(store, size) if store.primary is None else _primary_keys(store.primary, size)
+        keys = _row_ids(stored, size) if store.primary is None else _primary_keys(store.primary, size)
         found = [row for row in map(store.newest, keys) if row is not None]
         if 4 * len(found) >= size:
             return found
-    listed = list(islice(chain(rows), _LISTED_ROWS))  # `chain` creates the iterator inside the atomic call
-    listed += last_of(rows, min(_LISTED_ROWS, max(0, len(rows) - _LISTED_ROWS)))
-    return list(map(listed.__getitem__, positions(len(listed), size)))
+    listed = first_of(rows, _LISTED_ROWS) + last_of(stored, min(_LISTED_ROWS, max(0, len(rows) - _LISTED_ROWS)))
+    keys = list(map(listed.__getitem__, positions(len(listed), size)))
+    return [row for row in map(store.newest, keys) if row is not None]
 
 
-def _row_ids(store: "TableStore", size: int) -> list[Key]:
-    ends: list[Any] = [*islice(chain(store._rows), 1), *last_of(store._rows, 1)]
+def _row_ids(keys: Reversible[Key], size: int) -> list[Key]:
+    ends: list[Any] = [*first_of(keys, 1), *last_of(keys, 1)]
     return [ends[0] + at for at in positions(ends[-1] - ends[0], size)] if [*map(type, ends)] == [int, int] else []
 
 

@@ -201,6 +201,10 @@ class Index:
         self._buckets: Mapping[Any, Any] = entries.buckets
         self._sorted_part: SortedBlocks | GroupedEntries = entries.ordered
 
+    def share_entries(self, former: "Index") -> None:
+        """Use the entries of an index of another definition, which has the same value for each key."""
+        self.adopt(former._entries, former.disposal)
+
     def pairs(self, keys: Iterable[Key], rows: Iterable[Row]) -> Iterator[tuple[Any, Key]]:
         """Iterate over (value, key) for those rows that the index holds."""
         pairs = zip(map(self.stored_value_of, rows), keys, strict=True)
@@ -337,6 +341,10 @@ class Index:
             self._gone = LazyGone(lambda: recorded_in({}))
         self._entries.remove_many(self.pairs(keys, former))
 
+    def discard(self, rows: Mapping[Key, Row]) -> None:
+        """Remove existing rows whose values are recorded as gone already."""
+        self._entries.remove_many(self.pairs(rows, rows.values()))
+
     def rebuild(self) -> None:
         """Rebuild the index from the rows."""
         rows = self.store._rows
@@ -372,8 +380,8 @@ class PrimaryIndex(Index):
         return []
 
     def _former_values(self) -> dict[Any, Any]:
-        """Return the version chains, whose keys include the deleted ones."""
-        return self.store._chains
+        """Return the version chains, whose keys include the deleted ones. `_gone` is set if the entries are shared."""
+        return super()._former_values() if self._gone else self.store._chains
 
     def _key_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Key], Bound]:
         """Like `Index._key_batch`. The entries of a single column are the keys."""
@@ -392,6 +400,10 @@ class PrimaryIndex(Index):
             self._entries.remove_many(zip(keys, keys, strict=True))
         else:
             self._entries.ordered.remove_sorted(self.order.sorted_entries(keys))
+
+    def discard(self, rows: Mapping[Key, Row]) -> None:
+        """Remove existing rows."""
+        self.remove_many(rows, rows.values(), 0)
 
     def rebuild(self) -> None:
         """Rebuild the ordered part from the rows."""

@@ -79,6 +79,11 @@ class InvertedIndex(ComputedIndex):
         super().adopt(Index.new_entries(self, is_ordered=True), disposal or Disposal(entries))
         self._postings: Postings = entries
 
+    def share_entries(self, former: Index) -> None:
+        """Like `Index.share_entries`."""
+        assert isinstance(former, InvertedIndex)
+        self.adopt(former._postings, former.disposal)
+
     def _split(self) -> int:
         return self.width - 1
 
@@ -132,6 +137,10 @@ class InvertedIndex(ComputedIndex):
         if keys:
             note_changed(self._former_values(), keys, version)
             self._postings.remove_many(self.pairs(keys, former))
+
+    def discard(self, rows: Any) -> None:
+        """Like `Index.discard`."""
+        self._postings.remove_many(self.pairs(rows, rows.values()))
 
     def check(self) -> None:
         """Raise InternalError if the entries disagree with the rows."""

@@ -20,6 +20,7 @@ definition, its certification history, its dots, the conflict sets of EXCLUDE co
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from exdbsql.engine.mvcc.builds.build import Build, Source
@@ -27,6 +28,7 @@ from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.errors import Error
@@ -36,6 +38,9 @@ if TYPE_CHECKING:
 
 NEWEST: Final = 2**62
 """The snapshot that sees every change."""
+
+AFTER_ALL: Final = NEWEST + 1
+"""The `changed_at` of a store whose index entries may belong to other rows than its own."""
 
 Writes = Mapping[Key, Row | None]
 """New rows by key. None deletes a row."""
@@ -51,6 +56,25 @@ class View:
     by_table: dict["TableStore", Overlay]
     snapshot: int
     scan_state: tuple[int, dict[object, Any]]
+
+
+class Inheritance(Protocol):
+    """What a new store takes over from the store of its table's previous definition. No call depends on the row count.
+
+    Until `complete`, the old store is unaffected, and the new one answers reads at `NEWEST` while the old one is unchanged.
+    """
+
+    def rows(self, projection: Projection) -> None:
+        """Take the rows and their primary index. The keys must stay the same."""
+
+    def entries(self, index: Index, former: Index) -> None:
+        """Take the entries of an index that has the same value for each key."""
+
+    def complete(self, version: int) -> None:
+        """Let the new store take commits from `version` on. The call may be repeated after an interrupt.
+
+        The old store takes none afterwards, and goes on answering all reads in its own layout.
+        """
 
 
 class Storage(Protocol):
@@ -159,3 +183,21 @@ class Storage(Protocol):
         self, index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
     ) -> Build:
         """Return a build that fills a new index from this table or from the build of its rows (see `IndexBuild`)."""
+
+    # New definitions. A store returns every row in the layout of its own definition.
+
+    def inherit(self, old: "TableStore", without: Collection[Key]) -> Inheritance:
+        """Begin to take over from `old`, except for some keys. No reader knows this store yet."""
+
+    @property
+    def is_converting(self) -> bool:
+        """Whether `convert_some` has work left."""
+
+    def convert_some(self, least: int = 0) -> int:
+        """Rewrite some inherited rows in a short step, which no read can tell. Return the growth in estimated bytes."""
+
+    def follow(self, old: "TableStore") -> None:
+        """Let this new, empty store answer earlier snapshots with the rows of `old`, which has the same definition."""
+
+    def serves(self, snapshot: int, commit_lock: AbstractContextManager[Any]) -> bool:
+        """Prepare for reads at an open snapshot, or return False if it precedes the store. The caller holds no lock."""

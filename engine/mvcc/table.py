@@ -18,12 +18,22 @@ them.
 import hashlib
 import weakref
 from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import replace
 from itertools import compress, islice, repeat
 from operator import is_not, itemgetter, not_
 from sys import getsizeof
 from typing import Any, Final
 
-from exdbsql.engine.mvcc import estimates, fixed_point, index_reads, inverted_scan, scan_cache, short_scan, table_scans
+from exdbsql.engine.mvcc import (
+    estimates,
+    fixed_point,
+    history,
+    index_reads,
+    inverted_scan,
+    scan_cache,
+    short_scan,
+    table_scans,
+)
 from exdbsql.engine.mvcc.apply_code import compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.batches import CACHED_ROWS, LARGEST_BATCH
@@ -32,6 +42,7 @@ from exdbsql.engine.mvcc.builds.index_build import IndexBuild
 from exdbsql.engine.mvcc.builds.inverted_build import InvertedBuild
 from exdbsql.engine.mvcc.builds.table_build import Conversion, TableBuild
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, make_unique_index
+from exdbsql.engine.mvcc.converting_rows import ConvertingRows
 from exdbsql.engine.mvcc.disposal import LARGE, Disposal, Footprint
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
@@ -46,7 +57,8 @@ from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
 from exdbsql.engine.mvcc.sharing import Sharing
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
-from exdbsql.engine.mvcc.storage import NEWEST, Storage, Writes
+from exdbsql.engine.mvcc.storage import NEWEST, Inheritance, Storage, Writes
+from exdbsql.engine.mvcc.takeover import Takeover
 from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import (
     ROWS,
@@ -80,7 +92,10 @@ class TableStore(Shortcuts, Storage):
     Attributes:
         definition: the table of the dictionary.
         kind: how its rows reach other nodes.
-        _rows: newest committed rows by key. Read it with atomic calls only.
+        _rows: newest committed rows by key. Read it with atomic calls only. After ALTER TABLE, another mapping stands
+            for the dict for a while (:mod:`exdbsql.engine.mvcc.converting_rows`).
+        _predecessor: the store that had the rows before they were all removed (:mod:`exdbsql.engine.mvcc.history`).
+        inheritance: the result of `inherit`, until the schema change is installed.
         _scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
         _scan_changes: what commits have changed since, all of it after the version `_changes_from`.
         _chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.versions`).
@@ -121,6 +136,7 @@ class TableStore(Shortcuts, Storage):
         "_disposal",
         "_has_gone",
         "_journals",
+        "_predecessor",
         "_recent",
         "_rows",
         "_scan_changes",
@@ -138,6 +154,7 @@ class TableStore(Shortcuts, Storage):
         "exclusions",
         "functional_indexes",
         "indexes",
+        "inheritance",
         "key_of",
         "kind",
         "moves",
@@ -178,6 +195,8 @@ class TableStore(Shortcuts, Storage):
         self._credit = 0
         self._has_gone = False
         self._swept_floor = -1
+        self._predecessor: TableStore | None = None
+        self.inheritance: Inheritance | None = None
         self.dropped = False
         self.rebuilt_at = self.renamed_at = 0
         self._deep: list[Key] = []
@@ -206,6 +225,11 @@ class TableStore(Shortcuts, Storage):
 
     def __repr__(self) -> str:
         return f"<table {self.name} ({self.kind.value}), {len(self._rows)} rows, changed at {self.changed_at}>"
+
+    @property
+    def is_committed(self) -> bool:
+        """False for a table that uncommitted DDL has made."""
+        return self.changed_at > 0
 
     # Reads. `Storage` and `Shortcuts` describe them.
 
@@ -246,7 +270,7 @@ class TableStore(Shortcuts, Storage):
         return list(map(row_at, keys, map(self._chains.get, keys), rows, repeat(snapshot)))
 
     def rows_at(self, snapshot: int = NEWEST, writes: Writes | None = None) -> Mapping[Key, Row]:
-        rows = copy_of(self._rows)
+        rows = copy_of(self._rows) if isinstance(self._rows, dict) else dict(self._rows.items())
         changed = self.changed_keys(snapshot)
         for changes in (zip(changed, self.get_many(changed, snapshot), strict=True), (writes or {}).items()):
             for key, row in changes:
@@ -378,6 +402,8 @@ class TableStore(Shortcuts, Storage):
     def apply_again(self, version: int, writes: Mapping[Key, Row | None]) -> None:
         """Finish an `apply` that was interrupted at an unknown point: what it did is recognised by its links."""
         forget(self, version)
+        if isinstance(self._rows, ConvertingRows):
+            self._rows.start_over()
         self._recent = ()
         self._has_gone = True
         self._journals.note(writes)
@@ -503,6 +529,29 @@ class TableStore(Shortcuts, Storage):
         if deep:
             self._deep += [key for key, chain in zip(keys, chains, strict=True) if id(chain) in deep]
 
+    # New definitions
+
+    serves = history.serves
+
+    def inherit(self, old: "TableStore", without: Collection[Key]) -> Inheritance:
+        self.inheritance = Takeover(self, old, without)
+        return self.inheritance
+
+    @property
+    def is_converting(self) -> bool:
+        return type(self._rows) is not dict
+
+    def convert_some(self, least: int = 0) -> int:
+        """A build follows the present rows through its journal, so the conversion waits for it."""
+        before, rows = self.size, self._rows
+        if isinstance(rows, ConvertingRows) and not self._journals and (copy := rows.step(least)) is not None:
+            self._adopt_rows(copy.rows, copy.size, copy.disposal)
+            forget(self, self.changed_at)  # The cached rows are copies.
+        return self.size - before
+
+    def follow(self, old: "TableStore") -> None:
+        self._predecessor, self._has_gone = old, True
+
     # Pruning, under the commit lock
 
     def prune(self, floor: int | None) -> bool:
@@ -518,7 +567,7 @@ class TableStore(Shortcuts, Storage):
             for index in self.secondary_indexes() if self.retired else self.indexes.values():
                 if index._gone:
                     index._gone = {}
-            self._has_gone = False
+            self._has_gone, self._predecessor = False, None
         return True
 
     def _sweep(self, floor: int) -> None:
@@ -531,6 +580,7 @@ class TableStore(Shortcuts, Storage):
         self.moves = [commit for commit in self.moves if commit[0] > floor]
         for index in self.secondary_indexes():
             index.forget_gone(floor)
+        history.forget_predecessors(self, floor)
         self._swept_floor = floor
         self._credit = 0
 
@@ -564,10 +614,14 @@ class TableStore(Shortcuts, Storage):
     # Indexes
 
     def adopt_indexes(self, indexes: Mapping[str, Index]) -> None:
-        """Replace the set of indexes.
+        """Replace the set of indexes. A present index may get another name.
 
         An existing plan may still use a dropped index. That index is maintained as non-unique while it is referenced.
         """
+        for name, index in indexes.items():
+            index.name = name
+            if isinstance(index, ExclusionIndex):
+                index.key = replace(index.key, name=name)
         kept = set(indexes.values())
         dropped = [index for index in self.indexes.values() if index not in kept]
         retired = [index for index in self.retired_indexes() if index not in dropped]
@@ -592,7 +646,7 @@ class TableStore(Shortcuts, Storage):
 
     def check(self) -> None:
         """Raise InternalError if an index disagrees with the rows."""
-        if self.size != self.size_of_rows(self._rows.values()):
+        if not self.is_converting and self.size != self.size_of_rows(self._rows.values()):
             raise InternalError(f"the size of table {self.name} differs from the rows")
         for index in filter(None, (*self.indexes.values(), self.primary)):
             index.check()

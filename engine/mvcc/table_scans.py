@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.index_reads import RemovedEntries
 from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.storage import Select
+from exdbsql.engine.mvcc.storage import AFTER_ALL, Select
 from exdbsql.engine.mvcc.versions import Key, Row
 
 if TYPE_CHECKING:
@@ -64,7 +64,7 @@ def _by_index(snapshot: int, index: Index, size: int) -> Iterator[_Batch]:
     while True:
         keys = index._sorted_part.batch(after, None, False, size, copy=True)
         if store.changed_at > snapshot:
-            if len(store._chains) > sorted_keys + SORTED_CHANGES:
+            if store.changed_at == AFTER_ALL or len(store._chains) > sorted_keys + SORTED_CHANGES:
                 yield from _by_key_list(snapshot, store, size, after)
                 return
             sorted_keys = len(store._chains)

@@ -1,20 +1,26 @@
 """What a transaction's uncommitted DDL does to the committed rows of one table.
 
-Rows are converted at once only if that evaluates an expression or can fail. Otherwise the conversion, and the filling
-of the private table and its indexes, wait until a statement uses the table. Most migrations never do.
+Rows are converted at once only if that evaluates an expression or can fail. If no value or key changes, the private table
+borrows the committed rows and index entries. What it cannot borrow is filled when a statement first uses the table.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from exdbsql.engine.builds.builder import Builder
+from exdbsql.engine.mvcc.borrowed_store import BorrowedStore
 from exdbsql.engine.mvcc.disposal import Disposal
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.inverted_index import with_companions
+from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
-from exdbsql.engine.txn.rebuilds import RowChange, rekeyed
+from exdbsql.engine.txn.rebuilds import RowChange, empty_index, rekeyed, share_history, unique_definitions
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Table
 
 Rows = Mapping[Key, Row]
 
@@ -40,16 +46,18 @@ class AlteredTable:
 
     Attributes:
         origin: the committed table.
-        store: the private table. It has no rows until `filled` is called.
+        store: the private table. It is incomplete until `filled` is called.
         snapshot: the version of the committed rows.
         mapping: the sources of the columns, without computed values.
         source: converted committed rows by their committed keys, or the function that makes them.
         changes: the functions that convert and validate a committed row, in order.
         is_rewritten: the table must be replaced, because its rows change or other writers would not check them.
         is_validated: one of `changes` evaluates an expression or can fail.
-        is_emptied: no committed row remains, because the transaction has written them all.
+        is_emptied: no committed row remains, because the transaction has written or removed them all.
+        is_truncated: TRUNCATE has removed them.
         has_new_keys: the rows have other keys than in `origin`.
         has_new_references: its foreign keys were validated.
+        unbuilt: if the private table borrows its rows, the indexes that cannot borrow their entries. Otherwise None.
     """
 
     origin: TableStore
@@ -61,8 +69,10 @@ class AlteredTable:
     is_rewritten: bool = False
     is_validated: bool = False
     is_emptied: bool = False
+    is_truncated: bool = False
     has_new_keys: bool = False
     has_new_references: bool = False
+    unbuilt: list[Index] | None = field(default=None, init=False)
     is_filled: bool = field(default=False, init=False)
     caught_up: CaughtUp | None = field(default=None, init=False)
     _disposal: Disposal | None = field(default=None, init=False)
@@ -93,14 +103,33 @@ class AlteredTable:
     def filled(self) -> TableStore:
         """The private table, ready for statements."""
         if not self.is_filled:
-            self.fill(self.rows_by_new_key())
+            if self.unbuilt is None:
+                self.fill(self.rows_by_new_key())
+            else:
+                self._build(self.unbuilt)
         return self.store
 
-    @in_own_context
     def fill(self, rows: dict[Key, Row]) -> None:
         """Give the private table these rows."""
         store = self.store
         store.load(rows)
-        for index in filter(None, (store.primary, *store.indexes.values())):
+        self._build(filter(None, (store.primary, *store.indexes.values())))
+
+    def borrow(self, table: Table, made: Dictionary, projection: Projection, lent: Mapping[str, Index | None]) -> None:
+        """Make a private table that reads the committed rows, and the entries `lent` to its indexes by name."""
+        store = self.store = BorrowedStore(table, self.origin, self.snapshot, projection)
+        share_history(self.origin, store)
+        wanted = [*unique_definitions(table), *with_companions(table, made)]
+        store.adopt_indexes({index.name: empty_index(store, index, made) for index in wanted})
+        self.source, self.unbuilt, self._disposal = store.rows_at, [], None
+        for name, former in lent.items():
+            if former is None:
+                self.unbuilt.append(store.indexes[name])
+            else:
+                store.borrow_entries(store.indexes[name], former)
+
+    @in_own_context
+    def _build(self, indexes: Iterable[Index]) -> None:
+        for index in indexes:
             Builder().fill_index(index, None, None, may_fail=False)
         self.is_filled = True

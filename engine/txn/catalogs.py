@@ -75,6 +75,11 @@ class PrivateCatalog:
         return [altered.origin for altered in self.altered.values()]
 
     @property
+    def truncated(self) -> list[TableStore]:
+        """Those of `origins` that TRUNCATE has replaced."""
+        return [altered.origin for altered in self.altered.values() if altered.is_truncated]
+
+    @property
     def moved_sequences(self) -> dict[int, int]:
         """The next value of each private sequence, by id."""
         return {
@@ -103,7 +108,7 @@ class PrivateCatalog:
 
     def origin_of(self, store: TableStore) -> TableStore:
         """The committed table from which a private one derives, or else `store`."""
-        altered = None if store.changed_at else self.altered.get(store.definition.id)
+        altered = None if store.is_committed else self.altered.get(store.definition.id)
         return store if altered is None else altered.origin
 
     @property

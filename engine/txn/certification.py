@@ -133,6 +133,10 @@ class CertificationHistory:
         """Whether an entry above `position`, which is within the window, has changed or replaced rows of the table."""
         return next(self.changed_since(table_id, position), None) is not None
 
+    def has_replaced(self, store: TableStore, position: int) -> bool:
+        """Whether an entry above `position` may have truncated the table. Below feature level 3, it lists the keys."""
+        return self.claims.are_required and store.touched.get(REWRITTEN, (0, 0))[0] > position
+
     def changed_since(self, table_id: int, position: int) -> Iterator[tuple[int, Iterable[Key]]]:
         """(origin node, keys of the table) of entries above `position`, newest first."""
         for changed_at, origin, changed_table, _, keys in reversed(self.entries):

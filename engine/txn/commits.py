@@ -130,6 +130,8 @@ def check_commit(
     """
     if transaction.shared is not None:
         for store, reads in transaction.shared.items():
+            if store.dropped:
+                raise constraints.missing_table_conflict(store.name)
             check_first_committer(store, dict.fromkeys(reads.keys), transaction.snapshot)
     if transaction.waivers:
         refuse_distributed_orphans(transaction)

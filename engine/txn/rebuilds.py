@@ -56,17 +56,23 @@ def build_index(
         IntegrityError: it is unique and rows share a value.
         DataError: its expression fails for a row.
     """
-    index = _empty_index(store, definition, dictionary)
+    index = empty_index(store, definition, dictionary)
     recipe = _index_recipe(store.definition, definition, dictionary)
     (builder or Builder()).fill_index(index, recipe, partial(_duplicate, index), may_fail=may_fail)
-    if index.is_computed and active_overrides() is not None:
+    if index.is_computed and not compiles_current_values():
         with overriding(None):  # the overrides decide whether the index exists; queries need its current values
-            index = _empty_index(store, definition, dictionary)
+            index = empty_index(store, definition, dictionary)
             Builder().fill_index(index, recipe, None, may_fail=False)
     return index
 
 
-def _empty_index(store: TableStore, definition: IndexDef, dictionary: Dictionary) -> Index:
+def compiles_current_values() -> bool:
+    """Whether an index that is compiled now computes the values that queries look for."""
+    return active_overrides() is None
+
+
+def empty_index(store: TableStore, definition: IndexDef, dictionary: Dictionary) -> Index:
+    """An index of any kind without entries, not part of the table yet."""
     if definition.exclusion is not None:
         compile = partial(compiler().index_function, store.definition, definition, dictionary)
         return ExclusionIndex(store, definition, compile)
@@ -125,24 +131,19 @@ def rebuilt(
     keeps_keys = store.key_of is None and old.key_of is None
     builder = Builder()
     builder.fill_table(store, source, Conversion(convert, keeps_keys, partial(duplicate_key, store)), None)
-    return succeeding(old, store, dictionary, builder, may_fail=may_fail)
-
-
-def succeeding(
-    old: TableStore, store: TableStore, dictionary: Dictionary, builder: Builder, *, may_fail: bool = True
-) -> TableStore:
-    """Complete the successor of `old`, whose rows `builder` has supplied, with its history and indexes."""
-    definition = store.definition
-    store.rebuilt_at = store.changed_at
+    store.rebuilt_at = version
     if same_key(old.definition, definition):
-        store.touched = old.touched
-        store.distributed = old.distributed
-        store.reserved = old.reserved
+        share_history(old, store)
     wanted = [*unique_definitions(definition), *with_companions(definition, dictionary)]
     store.adopt_indexes(
         {index.name: build_index(store, index, dictionary, may_fail=may_fail, builder=builder) for index in wanted}
     )
     return store
+
+
+def share_history(old: TableStore, store: TableStore) -> None:
+    """Give the successor of a table what is recorded about its keys, which stay the same."""
+    store.touched, store.distributed, store.reserved = old.touched, old.distributed, old.reserved
 
 
 def unique_definitions(table: Table) -> list[IndexDef]:

@@ -10,6 +10,7 @@ from itertools import zip_longest
 from operator import itemgetter
 from typing import Any, NamedTuple
 
+from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
 from exdbsql.engine.txn.rebuilds import RowChange
@@ -33,6 +34,16 @@ class Source(NamedTuple):
     constant: Any = None
     labels: Mapping[str, str] | None = None
     is_computed: bool = False
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether the values are a constant or the unchanged ones of an old column."""
+        return self.labels is None and not self.is_computed
+
+    @property
+    def is_null(self) -> bool:
+        """Whether all values are the constant NULL."""
+        return self.is_plain and self.position is None and self.constant is None
 
     def then(self, later: "Source", sql_type: SqlType) -> "Source":
         """The source of a column that a `later` action derives from this one."""
@@ -88,6 +99,13 @@ class RowMapping:
     def has_computed(self) -> bool:
         """Whether a column is computed."""
         return any(source.is_computed for source in self.sources)
+
+    def projection(self, old: Table) -> Projection | None:
+        """The mapping in the form that a store applies when it reads, or None if a source is not plain."""
+        sources = self.sources
+        if not all(source.is_plain for source in sources):
+            return None
+        return Projection(len(old.columns), [one.position for one in sources], [one.constant for one in sources])
 
     def row_change(self, old: Table, new: Table) -> RowChange | None:
         """The function of an old row, followed by its computed values. None if it would return its argument."""

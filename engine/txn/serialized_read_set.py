@@ -108,6 +108,9 @@ def _range(packed: Any) -> Range:
 class ChangedKeys(Protocol):
     """The read interface of the certification history."""
 
+    def has_replaced(self, store: TableStore, position: int) -> bool:
+        """Whether an entry above `position` may have removed the table's rows without naming their keys."""
+
     def changed_since(self, table_id: int, position: int) -> Iterable[tuple[int, Iterable[Key]]]:
         """(origin node, keys of the table) of entries above `position`, newest first."""
 
@@ -120,6 +123,8 @@ def certify_reads(
     if store is None:
         return constraints.missing_table_conflict(f"number {table_reads.table_id}")
     if store.shape != table_reads.shape or store.kind is not TableKind.REPLICATED:
+        return constraints.missing_table_conflict(store.name)
+    if memory.has_replaced(store, snapshot_position):
         return constraints.missing_table_conflict(store.name)
     touched = store.touched
     for key in table_reads.keys:

@@ -59,7 +59,8 @@ class EngineState:
         sequence_log: replicates sequence changes in a cluster.
         head: the (version, log position) that a new snapshot sees.
         snapshots: the open snapshots.
-        unpruned: tables that retain old row versions.
+        unpruned: tables that retain old row versions, and the first of `converting`.
+        converting: the tables with rows of an earlier layout. Each pruning takes a step for one of them.
         prune_wanted: a snapshot ended during a commit, which must prune after it releases the lock.
         is_debug: whether each commit verifies the tables it changed.
         commit_lock: held while a commit validates and publishes. Readers never wait for it.
@@ -104,6 +105,7 @@ class EngineState:
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()
         self.unpruned: dict[TableStore, None] = {}
+        self.converting: dict[TableStore, None] = {}
         self.recent = RecentChanges()
         self.pending_reads: dict[PreparedCommit, ReadSet] = {}
         self.commit_lock = new_lock()
@@ -322,6 +324,20 @@ class EngineState:
             if not store.prune(floor):
                 kept[store] = None
         self.unpruned = kept
+        if self.converting:
+            self.convert_some(next(iter(self.converting)))
+
+    def convert_some(self, store: TableStore, least: int = 0) -> None:
+        """Rewrite some rows of a table in `converting`, and move it to the end. The caller holds the commit lock."""
+        earlier = store.disposals()[0]
+        self.memory_used += store.convert_some(least)
+        del self.converting[store]
+        if store.is_converting:
+            self.converting[store] = None
+        else:
+            self.on_discarded({earlier: store.footprint()[store.disposals()[0]]})
+        if self.converting:
+            self.unpruned[next(iter(self.converting))] = None
 
     def set_sequence(self, sequence_id: int, upcoming: int, increment: int | None = None) -> None:
         """Set the next value of a sequence on all nodes."""

@@ -224,8 +224,12 @@ class Transaction(Reads):
             tables = self.definitions.tables
             for name in names:
                 store = tables.get(name)
-                if store is not None and store.rebuilt_at > self.snapshot:
+                if store is not None and not self.can_read(store):
                     raise constraints.altered_table_conflict(name)
+
+    def can_read(self, store: TableStore) -> bool:
+        """Whether a table has the rows of the snapshot."""
+        return store.rebuilt_at <= self.snapshot or store.serves(self.snapshot, self._database.commit_lock)
 
     def end_statement(self) -> None:
         """Wait for the statement's remaining locks, and check its size.
@@ -267,7 +271,7 @@ class Transaction(Reads):
         self.by_table = {
             store: overlay
             for store, overlay in self.by_table.items()
-            if store.changed_at > 0 or store.definition.is_temporary or (catalog and catalog.has_store(store))
+            if store.is_committed or store.definition.is_temporary or (catalog and catalog.has_store(store))
         }
 
     @property
@@ -386,6 +390,8 @@ class Transaction(Reads):
         As in PostgreSQL, a READ COMMITTED transaction with waiting locks answers only for the time since its lock.
         """
         found = dict.fromkeys(self.emptied, self.snapshot)
+        if self.catalog is not None and self.by_table:  # A trigger of TRUNCATE may have copied the rows.
+            found |= dict.fromkeys(self.catalog.truncated, self.snapshot)
         is_current = self.takes_locks or self.has_one_snapshot
         for store, loses_values in () if self.catalog is None else self.catalog.reshaped.items():
             if loses_values and self.has_unlisted_reads:

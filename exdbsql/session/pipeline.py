@@ -325,6 +325,13 @@ class Pipeline:
         self._before_snapshot(planned)
         return self._execute_alone(planned, call, values, in_context, conflicts)
 
+    def _await_replaced_tables(self, planned: PlannedStatement, transaction: Transaction) -> None:
+        """Start over after a commit that has installed one of the statement's tables, but not yet its rows."""
+        stores = filter(None, map(self._engine.tables.get, planned.tables))
+        if any(store.rebuilt_at > transaction.snapshot for store in stores):
+            with self._engine.commit_lock:
+                raise DefinitionsChanged
+
     def _execute_alone(
         self, planned: PlannedStatement, call: Call, values: Any, in_context: Callable[..., Any], conflicts: int = 0
     ) -> Any:
@@ -334,6 +341,8 @@ class Pipeline:
         try:
             if planned.dictionary is not self._plans.catalog.dictionary:
                 raise DefinitionsChanged
+            if transaction.snapshot < self._engine.rebuilt_at:
+                self._await_replaced_tables(planned, transaction)
             running.allow()
             outcome = in_context(call, transaction, values)
             running.shield()

@@ -6,7 +6,7 @@ aggregates, window functions and parameters are forbidden, and a DEFAULT cannot 
 checks functions and types.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from decimal import Decimal
 from typing import Any, Final
 
@@ -102,8 +102,13 @@ def _columns(expression: str) -> list[nodes.ColumnRef]:
 
 def with_renamed_column(expression: str, name: str, new_name: str) -> str:
     """A canonical expression with a column called otherwise."""
+    return with_renamed_columns(expression, {name: new_name})
+
+
+def with_renamed_columns(expression: str, new_names: Mapping[str, str]) -> str:
+    """Like `with_renamed_column`, for several columns at once."""
     for column in reversed(_columns(expression)):
-        if column.parts[-1] == name:
+        if (new_name := new_names.get(column.parts[-1])) is not None:
             expression = expression[: column.start] + quote_name(new_name) + expression[column.end :]
     return expression
 

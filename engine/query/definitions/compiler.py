@@ -11,7 +11,7 @@ from exdbsql.engine.query.definitions.expression_checks import (
     change_is_volatile,
     check_definitions,
     check_is_volatile,
-    default_is_clock_alone,
+    default_is_stable,
     default_is_volatile,
 )
 from exdbsql.engine.query.definitions.index_functions import index_function, part_types
@@ -43,7 +43,7 @@ COMPILER: Final = DefinitionCompiler(
     check_is_volatile=check_is_volatile,
     change_is_volatile=change_is_volatile,
     default_is_volatile=default_is_volatile,
-    default_is_clock_alone=default_is_clock_alone,
+    default_is_stable=default_is_stable,
     check_definitions=check_definitions,
     check_views=check_views,
     check_view=check_view,

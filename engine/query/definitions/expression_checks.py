@@ -30,6 +30,7 @@ from exdbsql.engine.query.definitions.index_routines import check_routines_kept
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import Error, ProgrammingError
@@ -195,6 +196,6 @@ def default_is_volatile(dictionary: Dictionary, table: Table, position: int) -> 
     return is_volatile(bound_default(dictionary, table, position))
 
 
-def default_is_clock_alone(dictionary: Dictionary, table: Table, position: int) -> bool:
-    """Whether nothing but the time of the statement makes a default another one each time: it is the same for all its rows."""
-    return not any(map(_is_volatile_call, walk(bound_default(dictionary, table, position))))
+def default_is_stable(dictionary: Dictionary, table: Table, position: int) -> bool:
+    """Whether a default has the same value for all rows of a statement."""
+    return may_move(bound_default(dictionary, table, position))

@@ -1,13 +1,14 @@
 """Executes TRUNCATE within a transaction.
 
-Rows are deleted individually, so visibility, rollback and replication are those of DELETE. Referencing tables must be
-listed too, or included by CASCADE.
+A large table is replaced by an empty one (:mod:`exdbsql.engine.ddl.truncation`). The rows of any other are deleted
+individually. Referencing tables must be listed too, or included by CASCADE.
 """
 
 from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import Truncate
+from exdbsql.engine.ddl.truncation import replace_by_empty, replaceable
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
 from exdbsql.engine.txn.constraints import changed_source_conflict
@@ -67,13 +68,22 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
 
     def delete_rows() -> None:
         with statement_triggers(transaction, [store.definition for store in stores], "TRUNCATE"):
-            for store in stores:
-                transaction.write(store, dict.fromkeys(transaction.keys(store)))
+            _remove_rows(session, transaction, [transaction.table(name) for name in names])
             if statement.restart:
                 _restart(transaction, set(names), session.settings.current_user)
         transaction.end_statement()
 
     session.coordination.run_ddl(transaction, delete_rows, "TRUNCATE")
+
+
+def _remove_rows(session: CommandSession, transaction: Transaction, stores: list[TableStore]) -> None:
+    replaced = replaceable(session.engine, transaction, stores)
+    for store in stores:
+        if store not in replaced:
+            transaction.write(store, dict.fromkeys(transaction.keys(store)))
+    if replaced:
+        replace_by_empty(session.engine, transaction, replaced, session.settings.current_user)
+        session.block.definitions_changed()  # An AFTER trigger must see the new tables.
 
 
 def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, cascade: bool) -> None:

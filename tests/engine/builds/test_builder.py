@@ -10,12 +10,13 @@ import pytest
 import exdbsql.engine.query.prepare  # installs the compiler of index expressions
 from exdbsql.engine.builds import pacing
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
+from exdbsql.engine.ddl.stores import indexes_for
 from exdbsql.engine.mvcc import disposal
 from exdbsql.engine.mvcc.builds import slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.operator_classes import Term
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed, succeeding
+from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed
 from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
@@ -159,7 +160,8 @@ def test_a_converted_table_follows_commits(make_database, key):
             convert = partial(rekeyed, old, store, change=lambda values: (*values, 7))
             conversion = Conversion(convert, key == "id", partial(duplicate_key, store), without={3, 4})
             builder.fill_table(store, old, conversion, "recipe")
-            return succeeding(old, store, made, builder)
+            store.adopt_indexes(indexes_for(store, store.definition, made, builder=builder))
+            return store
 
         store, expected = rehearsed(db, writer, make), outcome(make, Builder())
         assert (store is None) == (expected is None), seed

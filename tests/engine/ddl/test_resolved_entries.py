@@ -154,13 +154,14 @@ def test_a_parent_that_is_deleted_and_rewritten_meets_a_new_child(cluster):
     assert isinstance(cluster.order(proposal), IntegrityError)
 
 
-def test_an_altered_table_is_copied_only_for_a_statement_that_uses_it(cluster):
+def test_a_new_index_is_filled_only_for_a_statement_that_uses_it(cluster):
     migration = cluster.begin(
         "ALTER TABLE t ADD n int DEFAULT 1; ALTER TABLE t ALTER n DROP DEFAULT; CREATE INDEX ON t (n)"
     )
     (altered,) = migration.catalog.altered.values()
-    assert not altered.store.rows_at()
+    assert not altered.store.lookup(altered.store.indexes["t_n_idx"], [1])
     assert sorted(migration.rows(migration.table("t"))) == [(1, 10, 1), (2, 20, 1)]
+    assert altered.store.lookup(altered.store.indexes["t_n_idx"], [1]) == [1, 2]
 
 
 @pytest.mark.parametrize("arrival", ["entry", "snapshot"])

@@ -3,6 +3,7 @@
 To test another store, add its class to `STORES`.
 """
 
+from contextlib import nullcontext
 from operator import itemgetter
 from random import Random
 
@@ -12,16 +13,18 @@ from exdbsql import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.borrowed_store import BorrowedStore
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import ALL_GROUPS
 from exdbsql.engine.mvcc.inverted_index import with_companions
 from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.storage import View
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import ROWS
-from exdbsql.engine.txn.rebuilds import build_index
+from exdbsql.engine.txn.rebuilds import build_index, empty_index
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.values.array import Array
 
@@ -35,6 +38,9 @@ DICTIONARY = load_dictionary("""
     CREATE INDEX by_tags ON t USING gin (tags);
 """)
 INDEXES = with_companions(DICTIONARY.table("t"), DICTIONARY)
+OTHER = load_dictionary("CREATE TABLE t (added text, id integer PRIMARY KEY, b integer, a integer, tags integer[])")
+TO_OTHER = Projection(4, (None, 0, 2, 1, 3), ("x", None, None, None, None))
+FROM_OTHER = Projection(5, (1, 3, 2, 4), [None] * 4)
 TAGS = [Array([tag]) for tag in range(9)]
 KEYS = range(900)
 key_of = itemgetter(0)
@@ -51,13 +57,16 @@ class History:
         self.rng = Random(1)
         self.store = store_class(DICTIONARY.table("t"), 0)
         self.rows, self.changes = [changed({}, self.writes(800))], [set()]
-        self.store.load(dict(self.rows[0]))
-        Builder().fill_index(self.store.primary, None, None, may_fail=False)
+        self.load(dict(self.rows[0]))
         self.commit(self.writes(30))  # an index must also serve the snapshots from before its build
         indexes = {one.name: build_index(self.store, one, DICTIONARY) for one in INDEXES}
         self.store.adopt_indexes(indexes)
         for count in (3, 200):
             self.commit(self.writes(count))
+
+    def load(self, rows):
+        self.store.load(rows)
+        Builder().fill_index(self.store.primary, None, None, may_fail=False)
 
     def writes(self, count):
         rng = self.rng
@@ -84,9 +93,31 @@ class History:
                 yield view, changed(rows, writes)
 
 
-@pytest.fixture(params=STORES)
+def successor(old, dictionary, projection, version, without=()):
+    store = type(old)(dictionary.table("t"), version)
+    store.adopt_indexes({one.name: empty_index(store, one, dictionary) for one in INDEXES})
+    inheritance = store.inherit(old, without)
+    inheritance.rows(projection)
+    for name, index in store.indexes.items():
+        inheritance.entries(index, old.indexes[name])
+    return store, inheritance
+
+
+class InheritedHistory(History):
+    """The first rows have another layout, and their conversion has begun."""
+
+    def load(self, rows):
+        old = type(self.store)(OTHER.table("t"), 0)
+        old.apply(old, 0, {key: TO_OTHER.convert(row) for key, row in rows.items()})
+        inheritance = self.store.inherit(old, ())
+        inheritance.rows(FROM_OTHER)
+        inheritance.complete(0)
+        self.store.convert_some()
+
+
+@pytest.fixture(params=[*((History, one) for one in STORES), (InheritedHistory, STORES[0])])
 def history(request):
-    return History(request.param)
+    return request.param[0](request.param[1])
 
 
 @pytest.fixture
@@ -239,6 +270,66 @@ def test_a_build_converts_the_rows(history, store):
     new = type(store)(store.definition, 4)
     Builder().fill_table(new, store, Conversion(negated, False, IntegrityError), None)
     assert dict(new.rows_at()) == negated(history.rows[-1])
+
+
+def check_reads(store, snapshot, rows):
+    view = View()
+    view.snapshot, view.by_table = snapshot, {}
+    assert dict(store.rows_at(snapshot)) == rows
+    assert sorted(key for keys, _ in store.export(snapshot, 100) for key in keys) == sorted(rows)
+    for index in (store.primary, store.indexes["by_both"]):
+        found, _ = store.read_range(view, index, None, None, False, False, len(KEYS), False)
+        assert found == sorted(rows.values(), key=index.value_of)
+    by_a, by_tags = store.indexes["by_a"], store.indexes["by_tags"]
+    assert set(store.lookup(by_a, [0], snapshot)) == {key for key, row in rows.items() if by_a.value_of(row) == 0}
+    keys = store.search([(by_tags, [(0, by_tags.classes[0].searches["&&"](TAGS[4]))])], snapshot, None, len(KEYS))
+    assert set(keys) >= {key for key, row in rows.items() if 4 in row[-1]}
+
+
+def in_other_layout(rows):
+    return {key: row and TO_OTHER.convert(row) for key, row in rows.items()}
+
+
+def test_both_stores_of_a_takeover_stay_exact(history, store):
+    new, inheritance = successor(store, OTHER, TO_OTHER, 4, range(50))
+    rows = in_other_layout(changed(history.rows[3], dict.fromkeys(range(50))))
+    check_reads(new, 4, rows)
+    store.check()
+    inheritance.complete(4)
+    for version in range(5, 9):
+        writes, before = in_other_layout(history.writes(60 if version % 2 else 5)), rows
+        new.apply(new, version, writes)
+        new.convert_some()
+        check_reads(new, version - 1, before)
+        check_reads(new, version, rows := changed(rows, writes))
+        assert list(new.rows_at()) == list(rows)
+        new.check()
+    assert not new.is_converting
+    for snapshot, rows in enumerate(history.rows):
+        check_reads(store, snapshot, rows)
+
+
+def test_a_borrower_ignores_later_commits(history, store):
+    borrower = BorrowedStore(OTHER.table("t"), store, 3, TO_OTHER)
+    borrower.adopt_indexes({one.name: empty_index(borrower, one, OTHER) for one in INDEXES})
+    for name, index in borrower.indexes.items():
+        borrower.borrow_entries(index, store.indexes[name])
+    for count in (4, 300, 1):
+        check_reads(borrower, 3, in_other_layout(history.rows[3]))
+        history.commit(history.writes(count))
+
+
+def test_an_emptied_table_serves_older_snapshots(history):
+    for version in (4, 6):
+        old, history.store = history.store, type(history.store)(DICTIONARY.table("t"), version)
+        history.store.adopt_indexes({one.name: empty_index(history.store, one, DICTIONARY) for one in INDEXES})
+        history.store.rebuilt_at = version
+        history.store.follow(old)
+        history.rows.append({})
+        history.commit(history.writes(200))
+    for snapshot, rows in reversed(list(enumerate(history.rows))):
+        assert history.store.serves(snapshot, nullcontext())
+        check_reads(history.store, snapshot, rows)
 
 
 def test_lists_have_the_order_of_the_rows(history, store):

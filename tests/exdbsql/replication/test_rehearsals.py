@@ -33,7 +33,7 @@ LARGE = (
 CHANGES = (
     "CREATE INDEX ON large (n)",
     "CREATE UNIQUE INDEX ON large (upper(name)) WHERE n > 0",
-    "ALTER TABLE large ADD c integer DEFAULT 7",
+    "ALTER TABLE large ADD c integer UNIQUE",
     "ALTER TABLE large ADD c float8 DEFAULT random()",
     "ALTER TABLE large ADD c serial UNIQUE",
     "ALTER TABLE large ALTER n TYPE text",
@@ -214,7 +214,7 @@ def test_members_give_up_when_the_origin_dies_and_a_lost_member_is_not_awaited(t
         for statement in LARGE:
             cons[0].execute(statement)
         gate.hold_members()
-        running = pool.submit(cons[2].execute, "ALTER TABLE large ADD c integer")
+        running = pool.submit(cons[2].execute, "ALTER TABLE large ADD c integer UNIQUE")
         eventually(lambda: len(gate.held) == 2)
         made.crash(2)
         assert isinstance(running.exception(DEADLINE_S), Error)
@@ -237,7 +237,7 @@ def alone(database, gate):
         yield con
 
 
-@pytest.mark.parametrize("statement", ["CREATE INDEX i ON large (n)", "ALTER TABLE large ADD c integer"])
+@pytest.mark.parametrize("statement", ["CREATE INDEX i ON large (n)", "ALTER TABLE large ADD c integer UNIQUE"])
 def test_statement_timeout(alone, gate, statement):
     before = alone.session.engine.dictionary
     alone.execute("SET statement_timeout = 50")

@@ -1,0 +1,70 @@
+"""Empties tables by replacing their stores, at a cost that does not depend on their rows.
+
+The transaction gets an empty private table, and commits like one with DDL. Its log record has one emptied `TableChange`
+for each table. Concurrent writers and foreign keys are therefore certified as for any replaced table (R14).
+"""
+
+from collections.abc import Collection
+from typing import Final
+
+from exdbsql.engine.ddl.transactional import private_catalog_of
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.altered_table import AlteredTable
+from exdbsql.engine.txn.foreign_keys import relinked
+from exdbsql.engine.txn.rebuilds import rebuilt
+from exdbsql.engine.txn.row_mapping import RowMapping
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.model.ddl_statements import NoEffect
+from exdbsql.schema.model.table import REPLICATED, TableKind
+
+FEW_ROWS: Final = 1000
+"""Deleting this many rows is cheaper than replacing the table, which outdates its plans."""
+
+
+def replaceable(database: EngineState, transaction: Transaction, stores: Collection[TableStore]) -> list[TableStore]:
+    """Return the tables of one TRUNCATE that `replace_by_empty` should empty. The others need a deletion of each row.
+
+    An exchange needs a tombstone for each DISTRIBUTED row. In a cluster, an entry would empty a LOCAL table on all nodes.
+    """
+    is_standalone = database.sequence_log is None and not database.in_cluster
+    kinds = (REPLICATED, TableKind.LOCAL) if is_standalone else (REPLICATED,) if database.in_cluster else ()
+    allowed = [store for store in stores if store.kind in kinds and transaction.is_shared(store)]
+    found = [store for store in allowed if store.count() > FEW_ROWS]
+    if found and database.before_ddl is not None:
+        database.before_ddl()
+    if not (is_standalone or database.sends_keys):  # below feature level 3
+        return []
+    for parent in found:  # A deletion of each row would leave the children that are inserted concurrently.
+        children = {table.name for table, _ in transaction.dictionary.referencing(parent.name)}
+        found += [store for store in allowed if store.name in children and store not in found]
+    return found
+
+
+def replace_by_empty(database: EngineState, transaction: Transaction, stores: list[TableStore], role: str) -> None:
+    """Give the transaction empty tables in the place of these. Its earlier writes stay behind with them."""
+    catalog = private_catalog_of(database, transaction, stores)
+    made = replace(
+        catalog.dictionary, version=catalog.dictionary.version + 1
+    )  # Plans know a catalog by its dictionary.
+    own, altered = dict(catalog.own), dict(catalog.altered)
+    replaced = [(store, made.tables[store.name]) for store in stores]
+    for store, table in replaced:
+        previous = altered.get(table.id) or AlteredTable.unaltered(store, transaction.snapshot)
+        own[table.id] = rebuilt(store, table, made, {}, 0)
+        altered[table.id] = AlteredTable(
+            previous.origin,
+            own[table.id],
+            previous.snapshot,
+            RowMapping.unchanged(table),
+            {},
+            is_rewritten=True,
+            is_emptied=True,
+            is_truncated=True,
+            has_new_keys=previous.has_new_keys,
+        )
+    steps = (*catalog.steps, NoEffect("TRUNCATE TABLE", role=role))
+    after = replace(catalog, dictionary=made, own=own, altered=altered, steps=steps)
+    transaction.is_plain = False
+    transaction.catalog = replace(after, graph=relinked(catalog.graph, made, replaced, after.store_of))

@@ -1,0 +1,72 @@
+"""TRUNCATE as one record, beside writers, foreign keys and new layouts, under crashes and partitions.
+
+After every entry, each child has its parent. A SERIALIZABLE transaction that reads parent 0 by key records a witness,
+and TRUNCATE removes the witnesses that it sees, so no witness may exist without that parent.
+"""
+
+import pytest
+
+from exdbsim.engine_machine import SCHEMA, EngineMachine
+from exdbsim.runs import first_failure, run_seed
+from exdbsql.cluster.features import LEVEL_3_DDL
+from exdbsql.engine.ddl.truncation import replace_by_empty
+from exdbsql.engine.txn.certification import CertificationHistory
+from exdbsql.schema.model.access import SUPERUSER
+from logged_ddl import execute_ddl
+
+
+class TruncatingMachine(EngineMachine):
+    schema = SCHEMA + (
+        "CREATE TABLE parent (id int PRIMARY KEY); CREATE TABLE witness (id int PRIMARY KEY);"
+        "CREATE TABLE child (id int PRIMARY KEY, parent int REFERENCES parent); CREATE INDEX ON child (parent);"
+    )
+    ddl_share = 0
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.use_level(0)
+
+    def use_level(self, level):
+        super().use_level(LEVEL_3_DDL)
+
+    def _works(self):
+        return self._insert, self._insert, self._witness, self._witness, self._truncate, self._truncate, self._alter
+
+    def _insert(self, transaction, rng):
+        transaction.check_tables(("parent", "child"))
+        self._run(transaction, "INSERT INTO parent VALUES (0) ON CONFLICT DO NOTHING")
+        self._run(transaction, f"INSERT INTO child VALUES ({rng.getrandbits(30)}, 0)")
+
+    def _witness(self, transaction, rng):
+        if transaction.isolation == "serializable" and self._rows(transaction, "SELECT id FROM parent WHERE id = 0"):
+            self._run(transaction, f"INSERT INTO witness VALUES ({rng.getrandbits(30)})")
+
+    def _truncate(self, transaction, rng):
+        self._run(transaction, "DELETE FROM witness")
+        transaction.emptied |= {transaction.table("witness")}
+        replace_by_empty(self.engine, transaction, [*map(transaction.table, ("parent", "child"))], SUPERUSER)
+        if rng.random() < 0.3:
+            self._insert(transaction, rng)
+
+    def _alter(self, transaction, rng):
+        execute_ddl(transaction, "ALTER TABLE child DROP IF EXISTS n, ADD n int DEFAULT 7")
+        self._run(transaction, "DELETE FROM child WHERE id % 3 = 0")
+
+    def _look(self):
+        super()._look()
+        parent, child, witness = map(self.engine.table, ("parent", "child", "witness"))
+        child.check()
+        assert parent.count() or not child.count(), "a child has no parent"
+        assert parent.count() or not witness.count(), "a reader has missed the truncation"
+
+
+@pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 40), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_truncation_is_certified(seeds):
+    for seed in seeds:
+        run_seed(seed, machine=TruncatingMachine)
+
+
+@pytest.mark.slow
+def test_a_read_that_ignores_the_truncation_is_found(monkeypatch):
+    monkeypatch.setattr(CertificationHistory, "has_replaced", lambda *arguments: False)
+    assert first_failure(range(30), lambda replica: None, TruncatingMachine, says="missed the truncation") is not None
