@@ -57,7 +57,7 @@ class ConvertingRows(MutableMapping[Key, Row]):
         if isinstance(rows, ConvertingRows):
             self._updated, self._added = _converted(rows._updated, projection), _converted(rows._added, projection)
             self._deleted = copy_of(rows._deleted)
-            rows, projection = rows._earlier, rows._projection.then(projection)
+            projection, rows = rows._projection.then(projection), rows._earlier
         self._earlier, self._projection, self._convert = rows, projection, projection.convert
         self._size_of = size_of
         self._copy: Copy | None = None

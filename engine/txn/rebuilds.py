@@ -1,10 +1,10 @@
 """Rebuilds a table with different columns, keys or constraints.
 
-The new table is a copy. Readers of the old table are unaffected. Its writers fail at commit, because their rows may not
-fit the new definition. The copy has only the newest rows, so older snapshots must not read it
-(`Transaction.check_tables`).
+The new table is a copy, or inherits rows and entries (:mod:`exdbsql.engine.ddl.stores`). Readers of the old table are
+unaffected. Its writers fail at commit, because their rows may not fit the new definition. The new table has only the
+newest rows, so older snapshots must not read it (`Transaction.check_tables`).
 
-The copy shares the certification history and keeps the dots of a DISTRIBUTED table. Both are reset if the key changes.
+It shares the certification history and keeps the dots of a DISTRIBUTED table. Both are reset if the key changes.
 """
 
 from collections import Counter

@@ -50,6 +50,7 @@ class CommandModes(Protocol):
 class CommandBlock(Protocol):
     """The transaction block of a session."""
 
+    definitions_changed: Callable[[], None]
     autocommitting: bool
     failed: bool
     cursors: dict[str, OpenCursor]

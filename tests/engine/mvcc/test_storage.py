@@ -280,7 +280,7 @@ def check_reads(store, snapshot, rows):
     for index in (store.primary, store.indexes["by_both"]):
         found, _ = store.read_range(view, index, None, None, False, False, len(KEYS), False)
         assert found == sorted(rows.values(), key=index.value_of)
-    by_a, by_tags = store.indexes["by_a"], store.indexes["by_tags"]
+    by_a, by_tags = store.indexes["by_a"], next(index for index in store.indexes.values() if index.is_inverted)
     assert set(store.lookup(by_a, [0], snapshot)) == {key for key, row in rows.items() if by_a.value_of(row) == 0}
     keys = store.search([(by_tags, [(0, by_tags.classes[0].searches["&&"](TAGS[4]))])], snapshot, None, len(KEYS))
     assert set(keys) >= {key for key, row in rows.items() if 4 in row[-1]}
