@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Call, Exists, Expr
-from exdbsql.engine.query.ir.plan import Derived, Limit, Project, Scan, rewrite, used_rels, walk
+from exdbsql.engine.query.ir.plan import Aggregate, Derived, Limit, Project, Scan, rewrite, used_rels, walk
 from exdbsql.engine.query.ir.statements import as_tuple
 from exdbsql.engine.query.ir.volatility import is_volatile_call, without_fixed_subquery
 from exdbsql.engine.query.rules.common import Part
@@ -33,7 +33,9 @@ def checked(before: Part, after: Part) -> Part:
     hidden = _hidden_scans(old)
     for rel in (hidden.keys() & _scans(new).keys()) - _hidden_scans(new).keys():
         raise InternalError(f'the planner lost the security barrier of view "{hidden[rel]}"')
-    if sum(map(is_volatile_call, new)) > sum(map(is_volatile_call, old)) and _calls(after) > _calls(before):
+    has_more = sum(map(is_volatile_call, new)) > sum(map(is_volatile_call, old))
+    # As in PostgreSQL, min and max may each become a subquery with a copy of the conditions.
+    if has_more and _aggregates(old) <= _aggregates(new) and _calls(after) > _calls(before):
         raise InternalError("the planner repeated the call of a volatile function")
     return after
 
@@ -52,6 +54,10 @@ def _hidden_scans(nodes: Sequence[Any]) -> dict[int, str]:
 
 def _scans(nodes: Iterable[Any]) -> Counter[int]:
     return Counter(node.rel for node in nodes if type(node) is Scan)
+
+
+def _aggregates(nodes: Iterable[Any]) -> set[int]:
+    return {node.rel for node in nodes if type(node) is Aggregate}
 
 
 def _calls(part: object) -> int:

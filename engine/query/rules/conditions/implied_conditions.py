@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
+from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, InArray, InList
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, used_rels
@@ -38,7 +39,7 @@ def implied(rel: int, known: Sequence[Expr], rels: AbstractSet[int]) -> list[Exp
     found = []
     for condition in known if equal else ():
         if (side := _restricted_side(condition, rels)) and (column := getattr(condition, side)).rel != rel:
-            others = (one for one in _equal_to(column, equal) if one.rel == rel)
+            others: list[Any] = [one for one in _equal_to(column, equal) if one.rel == rel]
             found += [replace(condition, nullable=True, **{side: other}) for other in others]
     return [one for one in dict.fromkeys(found) if one not in known]
 

@@ -137,7 +137,7 @@ def _may_depend_on(outer: AbstractSet[int], before: Derived, after: Derived, sta
         return True
     if not may_move(before):
         return False
-    return outer <= used_rels(before) or all(_lookups(apply(after.plan, statistics), outer, statistics))
+    return outer <= used_rels(before) or all(_lookups(after.plan, outer, statistics))
 
 
 def _is_guarded_scan(plan: Plan) -> bool:
@@ -152,6 +152,10 @@ def _lookups(plan: Plan, outer: AbstractSet[int], statistics: Statistics) -> Ite
     for node in walk(plan):
         if isinstance(node, SetOperation):
             yield bool(used_rels(node.left) & outer) == bool(used_rels(node.right) & outer)
+        elif isinstance(node, Filter) and isinstance(node.child, Derived) and not node.is_one_time:
+            for condition in (one for one in node.conditions if used_rels(one) & outer):
+                entered, is_enforced = _with_condition(node.child, condition, statistics)
+                yield is_enforced and _may_depend_on(outer, node.child, entered, statistics)
         elif isinstance(node, (Filter, Join)):
             yield not used_rels(node.conditions) & outer
         elif isinstance(node, Scan):

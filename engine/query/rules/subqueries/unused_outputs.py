@@ -108,8 +108,7 @@ def _without_unread_calls(query: Project, omitted: list[object]) -> Project:
             return replace(expr, index=first + kept.index(expr.index))
         return None
 
-    stream = (
-        node.child if isinstance(node, Window) and not kept else replace(node, calls=tuple(calls[at] for at in kept))
-    )
+    remaining: Any = tuple(calls[at] for at in kept)
+    stream = node.child if isinstance(node, Window) and not kept else replace(node, calls=remaining)
     stream = Filter(stream, rewrite(having, renumbered)) if having else stream
     return replace(query, child=stream, exprs=rewrite(query.exprs, renumbered))
