@@ -317,6 +317,18 @@ def _evaluate(
     altered.is_validated = True
 
 
+def _validate(
+    transaction: "Transaction", previous: AlteredTable, altered: AlteredTable, check: RowChange, own: Collection[Key]
+) -> None:
+    """Like `_evaluate`, for rows that stay as they are."""
+    rows = previous.rows()
+    kept = [row for key, row in rows.items() if key not in own] if own else rows.values()
+    for some in in_slices(transaction, f"checking table {altered.store.name}", kept):
+        for row in some:
+            check(row)
+    altered.is_validated = True
+
+
 def _convert(
     action: Action, transaction: "Transaction", previous: AlteredTable, altered: AlteredTable, own: Collection[Key]
 ) -> RowChange | None:
@@ -326,7 +338,7 @@ def _convert(
     change: RowChange | None
     if step.has_computed or (not action.rows_differ and _may_reject_rows(action, step)):
         change = _checked_change(action, transaction, step)
-        _evaluate(transaction, previous, altered, change, own)
+        (_validate if step.row_change(old, new) is None else _evaluate)(transaction, previous, altered, change, own)
     else:
         change = step.row_change(old, new)
         altered.source = lambda: step.convert(previous.rows(), old, new)

@@ -149,6 +149,15 @@ class ConvertingRows(MutableMapping[Key, Row]):
         self._copy = None
 
 
+def as_dict(rows: Mapping[Key, Row]) -> dict[Key, Row]:
+    """Copy rows that are converted on reading. The garbage collector would otherwise visit them again and again."""
+    copy, rest = dict[Key, Row](), iter(rows.items())
+    while batch := dict(islice(rest, STEP_ROWS)):
+        untrack_each(batch.values())
+        copy.update(batch)
+    return copy
+
+
 def _remaining(rows: ConvertingRows) -> Iterator[tuple[Key, Row]]:
     """Iterate over the earlier keys that were never deleted, each with its row at that moment."""
     updated, deleted, convert = rows._updated, rows._deleted, rows._convert

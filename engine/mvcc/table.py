@@ -42,7 +42,7 @@ from exdbsql.engine.mvcc.builds.index_build import IndexBuild
 from exdbsql.engine.mvcc.builds.inverted_build import InvertedBuild
 from exdbsql.engine.mvcc.builds.table_build import Conversion, TableBuild
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, make_unique_index
-from exdbsql.engine.mvcc.converting_rows import ConvertingRows
+from exdbsql.engine.mvcc.converting_rows import ConvertingRows, as_dict
 from exdbsql.engine.mvcc.disposal import LARGE, Disposal, Footprint
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
@@ -270,7 +270,7 @@ class TableStore(Shortcuts, Storage):
         return list(map(row_at, keys, map(self._chains.get, keys), rows, repeat(snapshot)))
 
     def rows_at(self, snapshot: int = NEWEST, writes: Writes | None = None) -> Mapping[Key, Row]:
-        rows = copy_of(self._rows) if isinstance(self._rows, dict) else dict(self._rows.items())
+        rows = copy_of(self._rows) if isinstance(self._rows, dict) else as_dict(self._rows)
         changed = self.changed_keys(snapshot)
         for changes in (zip(changed, self.get_many(changed, snapshot), strict=True), (writes or {}).items()):
             for key, row in changes:
