@@ -22,7 +22,7 @@ def formatted(root: PlanNode, summary: Properties, options: ExplainOptions) -> l
         return [*map(without_prefixes, _text(root, options)), *summary_lines(summary)]
     query = {"Plan": _properties(root, options), **summary}
     if options.format == "json":
-        if "Execution Time" in summary:  # Programs written for earlier releases read this key.
+        if "Execution Time" in summary:  # Existing programs read this spelling.
             query["Execution time"] = _as_text(summary["Execution Time"])
         return [json.dumps([query], indent=2, ensure_ascii=False)]
     if options.format == "yaml":
@@ -32,7 +32,7 @@ def formatted(root: PlanNode, summary: Properties, options: ExplainOptions) -> l
 
 
 def summary_lines(summary: Properties) -> list[str]:
-    """The text after the plan. The last line keeps the spelling of earlier releases."""
+    """The text after the plan. The last line has the spelling that existing programs read."""
     return [line.replace("Execution Time:", "Execution time:") for line in _lines(summary)]
 
 
@@ -83,7 +83,7 @@ def _properties(node: PlanNode, options: ExplainOptions) -> Properties:
     if options.verbose:
         found |= {"Schema": node.schema, "Output": node.output}
     found |= node.details
-    if options.format == "json":  # Programs written for earlier releases read these keys.
+    if options.format == "json":  # Existing programs read these keys.
         found |= {child.subplan_name: True for child in node.children if child.subplan_name}
     found["Plans"] = [_properties(child, options) for child in node.children]
     return {name: _with_visible_names(value) for name, value in found.items() if value not in ("", [], None)}

@@ -40,10 +40,10 @@ class RowFinder:
         self._all_keys: dict[int, Key] | None = None
 
     def rows(self, identifiers: Iterable[int | None], items: bool) -> list[Any]:
-        """The rows, or items, with some distinct identifiers."""
+        """The rows, or items, with some distinct identifiers, in the order of these."""
         found, key_of = [], self._store.key_of
-        for identifier in yielding(identifiers):
-            key = None if identifier is None else self._key(identifier)
+        for identifier in yielding(sorted(one for one in identifiers if one is not None)):
+            key = self._key(identifier)
             row = None if key is None else self._txn.get(self._store, key)
             if row is not None and self._identifier(key_of(row) if key_of else key) == identifier:  # 1.0 equals 1
                 found.append((key, row) if items else row)

@@ -31,7 +31,7 @@ QUERIES = [
     "SELECT sum(price) FROM t WHERE price < 'Infinity' AND rate >= 0.5 - 0.4",
     "SELECT g, sum(price) FROM t GROUP BY g HAVING sum(price) > 20 ORDER BY g",
     "SELECT g, (SELECT sum(i.price) FROM t i WHERE i.price > o.rate AND i.h <> o.h) FROM t o WHERE id < 5 ORDER BY id",
-    "SELECT sum(price), sum(rate) FROM t WHERE now() > '2000-01-01'",
+    "SELECT sum(price), sum(rate) FROM t WHERE now() > '2000-01-01' OR id = 0",
     "SELECT sum(price), sum(rate) FROM t GROUP BY now()",
     "SELECT id, (SELECT sum(i.price) + sum(i.rate) FROM t i GROUP BY o.id) FROM t o WHERE id < 5 ORDER BY id",
     "SELECT id, (SELECT sum(i.price) + sum(i.rate) FROM t i WHERE o.rate > 0.15) FROM t o WHERE id < 9 ORDER BY id",

@@ -1,7 +1,7 @@
 """Computes ``min``, ``max``, ``bool_and`` and ``bool_or`` as the first row in the order of an index.
 
 The query must have no GROUP BY and no other aggregate, and an index must serve every call. Each call reads the input
-again, so a join or subquery must have no effects. As in PostgreSQL, the filters of one table may have some.
+again, so it must have no effects. As in PostgreSQL, the filters of one table may have some, unless they are correlated.
 """
 
 from typing import Final
@@ -25,7 +25,8 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     def change(node: Plan) -> Plan:
         if not isinstance(node, p.Aggregate) or node.keys or not (node.scalar and node.calls):
             return node
-        if not all(map(_is_extreme, node.calls)) or (has_effects(node) and not isinstance(node.child, p.Scan)):
+        allows_effects = isinstance(node.child, p.Scan) and not p.used_rels(node)
+        if not all(map(_is_extreme, node.calls)) or (not allows_effects and has_effects(node)):
             return node
         values = []
         for call in node.calls:

@@ -25,7 +25,7 @@ from exdbsql.engine.query.rules.access.access_paths import (
     ordered_path,
 )
 from exdbsql.engine.query.rules.access.candidate_indexes import candidate_indexes, distinct_values
-from exdbsql.engine.query.rules.access.index_paths import list_length
+from exdbsql.engine.query.rules.access.index_conditions import list_length
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing import unit_costs
 from exdbsql.engine.query.rules.ordering.sort_keys import Demand
