@@ -13,6 +13,7 @@ FLOOR_MS = 0.1
 POSTGRESQL_SETTINGS = "SET jit = off; SET max_parallel_workers_per_gather = 0"
 _RUNS = 5
 _ENOUGH_MS = 300
+_IDLE_MS = 40
 
 
 class Measurement(NamedTuple):
@@ -33,6 +34,15 @@ def child_server() -> int:
 def _used_ms(pid: int) -> float:
     time.sleep(0.002)  # The kernel accounts for a thread when it sleeps.
     return time.clock_gettime(~pid << 3 | 2) * 1000  # This is the clock of clock_getcpuclockid(3).
+
+
+def wait_until_idle(pid: int) -> None:
+    """Wait for the end of background work, such as the checkpoint after a load, but at most for two minutes."""
+    for _ in range(60):
+        start = _used_ms(pid)
+        time.sleep(2)
+        if _used_ms(pid) - start < _IDLE_MS:
+            return
 
 
 def measure(connection: psycopg.Connection, pid: int, sql: str, parameters: Sequence[object] = ()) -> Measurement:

@@ -12,7 +12,7 @@ from statistics import geometric_mean
 from typing import NamedTuple
 
 import psycopg
-from cpu_time import POSTGRESQL_SETTINGS, child_server, measure
+from cpu_time import POSTGRESQL_SETTINGS, child_server, measure, wait_until_idle
 from report import MEAN, header, ratio, report, row
 from servers import exdbsql_nodes, postgresql, version_of
 
@@ -46,6 +46,7 @@ def run(rows: int, is_verbose: bool) -> tuple[str, list[Times]]:
             node.execute(sql.encode())
         peer.execute(POSTGRESQL_SETTINGS)
         found, pid = [], child_server()
+        wait_until_idle(pid)
         for kind, sql in statements():
             theirs, ours = measure(peer, peer.info.backend_pid, sql), measure(node, pid, sql)
             if theirs.has_failed or theirs.answer != ours.answer:

@@ -13,7 +13,7 @@ from statistics import geometric_mean
 
 import psycopg
 
-from benchmarks.cpu_time import POSTGRESQL_SETTINGS, child_server, measure
+from benchmarks.cpu_time import POSTGRESQL_SETTINGS, child_server, measure, wait_until_idle
 from exdbsql.daemon.local_cluster import LocalCluster
 
 LOG_SETTINGS = ("logging_collector=on", "log_destination=jsonlog", "log_statement=all", "log_rotation_size=0")
@@ -38,6 +38,7 @@ def logged_statements(peer):
 def compare(peer, node, pid, statements):
     """Print the statements that are slow or differ. Return the number of those that are slow or fail."""
     ratios, failures = [], 0
+    wait_until_idle(pid)
     for sql, values in statements:
         theirs = measure(peer, peer.info.backend_pid, sql, values)
         if theirs.has_failed:  # It belongs to an earlier migration, or repeats a key.
