@@ -6,7 +6,6 @@ values, under unchanged types and routines. An index with a reported problem is 
 
 import re
 from collections.abc import Mapping
-from itertools import chain
 
 from exdbsql.engine.ddl.widening import keeps_values
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
@@ -94,12 +93,18 @@ def _is_unaffected(
         return True
     if isinstance(positions, range):  # It may read the whole row, with the names of its columns.
         return False
-    changed = chain(
-        filter(before.types.__contains__, before.types.changed_keys(made.types)),
-        filter(before.routines.__contains__, before.routines.changed_keys(made.routines)),
-    )
+    if any(map(before.types.__contains__, before.types.changed_keys(made.types))):
+        return False
+    has_changed_routines = any(map(before.routines.__contains__, before.routines.changed_keys(made.routines)))
+    if has_changed_routines and _may_call_routine(text, made):
+        return False
     has_other_types = any(column.type.name != kept[column.name].type.name for column in columns)
-    return not any(changed) and not (has_other_types and _may_tell_text_from_varchar(text, columns, made))
+    return not (has_other_types and _may_tell_text_from_varchar(text, columns, made))
+
+
+def _may_call_routine(text: str, made: Dictionary) -> bool:
+    words = text.replace('""', '"').casefold()
+    return "u&" in words or any(bare_name(name).casefold() in words for name in made.routines)
 
 
 def _may_tell_text_from_varchar(text: str, columns: list[Column], made: Dictionary) -> bool:

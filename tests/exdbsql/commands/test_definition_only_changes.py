@@ -76,6 +76,12 @@ def test_no_row_is_copied(con, copied, in_block):
         con.rollback()
 
 
+def test_a_rename_that_changes_a_routine_keeps_unrelated_indexes(con, copied):
+    run(con, "CREATE FUNCTION everything() RETURNS SETOF t LANGUAGE sql AS 'TABLE t'; ALTER TABLE t RENAME TO renamed")
+    assert not any(copied)
+    assert run(con, "SELECT u FROM renamed WHERE lower(s) = 's7'").fetchall() == [(7,)]
+
+
 def test_a_cast_that_changes_values_is_no_widening(con):
     run(con, "DROP INDEX e; ALTER TABLE t ALTER s TYPE text USING s::varchar(2)")
     assert run(con, "SELECT max(length(s)) FROM t").fetchone() == (2,)
