@@ -91,6 +91,8 @@ class DatabaseStatistics:
     _sampled: list[tuple[Scan, tuple[Expr, ...]]] = field(default_factory=list)
     _literal_values: Sequence[Any] | None = None
     estimated_rows: dict[int, tuple[Plan, float]] = field(default_factory=dict)
+    estimated_costs: dict[int, tuple[Plan, Any]] = field(default_factory=dict)
+    join_searches: dict[int, tuple[Plan, Any]] = field(default_factory=dict)
     matches: dict[tuple[object, ...], Any] = field(default_factory=dict)
     _samples: dict[str, list[Any]] = field(default_factory=dict)
     _indexes: dict[str, list[IndexDef]] = field(default_factory=dict)

@@ -21,10 +21,13 @@ if TYPE_CHECKING:
 
 
 class Node:
-    """An expression or a plan node. `plan.walk` keeps the nodes below it in `_below`, because it never changes."""
+    """An expression or a plan node. It never changes, so the functions of `plan` cache their results in its slots."""
 
-    __slots__ = ("_below",)
+    __slots__ = ("_below", "_hash", "_plan_fields", "_used_rels")
     _below: list[Any]
+    _hash: int
+    _plan_fields: tuple[str, ...]
+    _used_rels: tuple[int, ...]
 
 
 @immutable
@@ -63,6 +66,9 @@ class Param(Expr):
 
     slot: int
 
+    def __hash__(self) -> int:
+        return self.slot
+
 
 @immutable
 class ParamList(Expr):
@@ -84,6 +90,9 @@ class Column(Expr):
     rel: int
     index: int
     name: str
+
+    def __hash__(self) -> int:
+        return hash((self.rel, self.index))
 
 
 @immutable

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator
 from dataclasses import field, fields, replace
+from functools import partial
 from itertools import chain
 from operator import attrgetter, is_
 from typing import Any, Final
@@ -619,65 +620,80 @@ def walk(value: Any) -> Iterator[Any]:
     """
     if type(value) in _LEAVES:
         return iter((value,))
-    found: list[Any] = []
+    if (below := getattr(value, "_below", None)) is not None:
+        return iter((value, *below))
     todo = [value]
+    found = _next_nodes(todo)
+    if todo:
+        return chain(found, chain.from_iterable(iter(partial(_next_nodes, todo), [])))
+    if isinstance(value, Node):
+        value._below = found[1:]
+    return iter(found)
+
+
+def _next_nodes(todo: list[Any]) -> list[Any]:
+    """Continue a walk for about `_SMALL_TREE` nodes. `todo` is its stack."""
+    found: list[Any] = []
     while todo:
         item = todo.pop()
         if (kind := type(item)) in _LEAVES:
             found.append(item)
         elif kind in _CHILDREN:
-            found.append(item)
-            if (below := getattr(item, "_below", None)) is None:
-                todo.append(_CHILDREN[kind](item))
-            elif item is value:
-                return iter((item, *below))
-            else:
-                found += below
             if len(found) > _SMALL_TREE:
-                return chain(found, _walk_on_demand(todo))
+                todo.append(item)
+                break
+            found.append(item)
+            if (below := getattr(item, "_below", None)) is not None and len(below) <= _SMALL_TREE:
+                found += below
+            elif type(children := _CHILDREN[kind](item)) is tuple:
+                todo += children[::-1]
+            else:
+                todo.append(children)
         elif item and isinstance(item, tuple):
             if _LEAVES.issuperset(map(type, item)):
                 found += item
             else:
                 todo += item[::-1]
-    if len(found) > 1 and isinstance(value, Node):
-        value._below = found[1:]
-    return iter(found)
+    return found
 
 
 def holds_plan(value: Any) -> bool:
     """Whether `value` is a plan node, or has one inside."""
-    if type(value) in _PLANS:
+    if (kind := type(value)) in _PLANS:
         return True
-    if type(value) is tuple:
+    if kind is tuple:
         return not _LEAF_EXPRESSIONS.issuperset(map(type, value)) and any(map(holds_plan, value))
-    return type(value) in HOLDERS and not _PLANS.isdisjoint(map(type, walk(value)))
+    if kind not in HOLDERS or getattr(value, "_plan_fields", None) == ():
+        return False
+    if not _PLANS.isdisjoint(map(type, walk(value))):
+        return True
+    if isinstance(value, Node):
+        value._plan_fields = ()
+    return False
 
 
-def _walk_on_demand(todo: list[Any]) -> Iterator[Any]:
-    while todo:
-        item = todo.pop()
-        if isinstance(item, tuple):
-            todo.extend(reversed(item))
-            continue
-        names = _WALKED_FIELDS.get(type(item))
-        if names is not None:
-            yield item
-            todo.extend([getattr(item, name) for name in reversed(names)])
+def plan_fields(node: Any) -> tuple[str, ...]:
+    """The names of the fields of a node that hold a plan."""
+    found: tuple[str, ...] | None = getattr(node, "_plan_fields", None)
+    if found is None:
+        found = ()
+        for name in CHILD_FIELDS.get(type(node), ()):
+            if (part := getattr(node, name)) and holds_plan(part):
+                found += (name,)
+        if isinstance(node, Node):
+            node._plan_fields = found
+    return found
 
 
 def provided_rels(plan: Plan) -> frozenset[int]:
     """The relations that a stream node gives to the nodes above it."""
-    match plan:
-        case Window(rel=rel, child=child) | ProjectSet(rel=rel, child=child):
-            return provided_rels(child) | {rel}
-        case Scan() | Derived() | CteScan() | Aggregate() | FunctionScan() | GroupingSets() | ParamRows():
-            return frozenset((plan.rel,))
-        case Filter(child=child) | Gathered(child=child):
-            return provided_rels(child)
-        case Join(left=left, right=right):
-            return provided_rels(left) | provided_rels(right)
-    return frozenset()
+    if isinstance(plan, Join):
+        return provided_rels(plan.left) | provided_rels(plan.right)
+    if isinstance(plan, (Window, ProjectSet)):
+        return provided_rels(plan.child) | {plan.rel}
+    if isinstance(plan, RELATIONS):
+        return frozenset((plan.rel,))
+    return provided_rels(plan.child) if isinstance(plan, (Filter, Gathered)) else frozenset()
 
 
 def leading_relation(plan: Plan) -> Plan:
@@ -698,11 +714,17 @@ def leading_scan(plan: Plan) -> Scan | None:
 
 def used_rels(value: Any) -> set[int]:
     """The relations whose columns are used in `value` and not provided inside it: what it depends on."""
+    if type(value) is Column:
+        return {value.rel}
+    if (known := getattr(value, "_used_rels", None)) is not None:
+        return set(known)
     used: set[int] = set()
     provided: set[int] = set()
     for item in walk(value):
-        if isinstance(item, Column):
+        if type(item) is Column:
             used.add(item.rel)
+        elif type(item) not in _PLANS:
+            continue
         elif isinstance(item, RELATIONS):
             provided.add(item.rel)
             if isinstance(item, CteScan) and item.table_rel is not None:
@@ -711,7 +733,10 @@ def used_rels(value: Any) -> set[int]:
             provided.add(item.table_rel)
         elif isinstance(item, With):
             provided.update(rel for rel in item.table_rels if rel is not None)
-    return used - provided
+    used -= provided
+    if isinstance(value, Node):
+        value._used_rels = tuple(used)
+    return used
 
 
 def relation_widths(plan: Plan) -> list[int]:
@@ -764,8 +789,20 @@ _LEAF_EXPRESSIONS: Final = _LEAVES - _PLANS
 _WALKED_FIELDS: Final = CHILD_FIELDS | {Scan: ("filters", "access")}
 _CHILDREN: Final = {cls: attrgetter(*names) for cls, names in _WALKED_FIELDS.items() if names}
 
+
+def _cached_hash(compute: Callable[[Any], int]) -> Callable[[Node], int]:
+    def cached(node: Node) -> int:
+        if not hasattr(node, "_hash"):
+            node._hash = compute(node)
+        return node._hash
+
+    return cached
+
+
 # The comparison and hash methods that dataclasses generate recurse over the whole tree.
 for _holder in HOLDERS - {tuple}:
     for _method in ("__eq__", "__hash__"):
         if vars(_holder).get(_method) is not None:
-            setattr(_holder, _method, recursive(getattr(_holder, _method)))
+            _deep = recursive(getattr(_holder, _method))
+            _is_cached = _method == "__hash__" and issubclass(_holder, Node)
+            setattr(_holder, _method, _cached_hash(_deep) if _is_cached else _deep)

@@ -10,7 +10,7 @@ from typing import Any, Protocol, TypeAlias, TypeVar
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Access, Plan, Scan, holds_plan
+from exdbsql.engine.query.ir.plan import Access, Plan, Scan, holds_plan, plan_fields
 from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.table import IndexDef, Table
@@ -23,6 +23,10 @@ class Statistics(Protocol):
 
     estimated_rows: dict[int, tuple[Plan, float]]
     """The cache of `estimates`, by the identity of each node."""
+    estimated_costs: dict[int, tuple[Plan, Any]]
+    """Likewise for `costs`."""
+    join_searches: dict[int, tuple[Plan, Any]]
+    """Likewise for `join_order`."""
     matches: dict[tuple[object, ...], Any]
     """The cache of the index matcher, which several rules ask about the same scan."""
 
@@ -85,13 +89,10 @@ def map_plans(value: Any, change: Callable[[Plan], Plan]) -> Any:
     if isinstance(value, tuple):
         new = tuple([map_plans(item, change) if holds_plan(item) else item for item in value])
         return value if all(map(is_, value, new)) else new
-    names = CHILD_FIELDS.get(type(value))
-    if names is None:
-        return value
     changes = {}
-    for name in names:
+    for name in plan_fields(value):
         old = getattr(value, name)
-        if old and holds_plan(old) and (new_part := map_plans(old, change)) is not old:
+        if (new_part := map_plans(old, change)) is not old:
             changes[name] = new_part
     if changes:
         value = replace(value, **changes)

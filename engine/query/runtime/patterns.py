@@ -15,25 +15,15 @@ _LONGEST_EXPRESSION: Final = 1000
 _WHOLE_GROUP: Final = re.compile(r"\((?:\?:)?(.*)\)\$?", re.DOTALL)
 _SIMPLE_ATOM: Final = re.compile(r"\\[^c]|\[\^?[^][\\^]+\]")
 _LITERALS: Final = re.compile(r"(?:(?:[^][\\.^$|?*+(){}]|\\[ -/:-@\[-`{-~])(?![?*{]))*")
-_ESCAPED: Final = re.compile(r"\\(.)")
+_ESCAPED: Final = re.compile(r"\\(.)", re.DOTALL)
+_LIKE_LITERALS: Final = re.compile(r"(?:[^%_\\]+|\\.)*", re.DOTALL)
 
 
 def literal_start(pattern: str) -> str:
     """The text that every match of a LIKE pattern begins with."""
-    start: list[str] = []
-    at = 0
-    while at < len(pattern):
-        char = pattern[at]
-        if char in "%_":
-            break
-        if char == "\\":
-            at += 1
-            if at == len(pattern):
-                break
-            char = pattern[at]
-        start.append(char)
-        at += 1
-    return "".join(start)
+    found = _LIKE_LITERALS.match(pattern)
+    start = found[0] if found else ""
+    return _ESCAPED.sub(r"\1", start) if "\\" in start else start
 
 
 def next_start(start: str) -> str | None:

@@ -76,8 +76,10 @@ def candidate_indexes(scan: Scan, statistics: Statistics, filters: Iterable[Expr
     """The indexes that may serve a scan with these filters, the primary key first."""
     table = statistics.table(scan.table)
     if table.key_positions:
-        parts = tuple(KeyPart(_column(table, scan.rel, i), False, False) for i in table.key_positions)
-        yield Candidate(None, parts, True)
+        if (primary := ("primary", scan.rel, scan.table)) not in statistics.matches:
+            parts = tuple([KeyPart(_column(table, scan.rel, i), False, False) for i in table.key_positions])
+            statistics.matches[primary] = Candidate(None, parts, True)
+        yield statistics.matches[primary]
     if (key := (scan.rel, scan.table)) not in statistics.matches:
         statistics.matches[key] = [_plain(index, table, scan.rel) for index in statistics.indexes(scan.table)]
     yield from statistics.matches[key]

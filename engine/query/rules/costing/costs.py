@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Compare, Exists, Expr, InSubquery, conjuncts
-from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Join, Plan, Scan, holds_plan, provided_rels, used_rels
+from exdbsql.engine.query.ir.plan import Join, Plan, Scan, holds_plan, plan_fields, provided_rels, used_rels
 from exdbsql.engine.query.rules.access import access_paths
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing import unit_costs
@@ -52,14 +52,14 @@ def cost(plan: Plan, statistics: Statistics) -> Cost:
 
 def subqueries(node: Plan) -> Iterator[Any]:
     """The outermost subquery expressions of a node itself. Each has a `plan`."""
-    todo = [getattr(node, name) for name in reversed(CHILD_FIELDS[type(node)]) if name != "ensured"]
+    todo = [getattr(node, name) for name in reversed(plan_fields(node)) if name != "ensured"]
     while todo:
         item = todo.pop()
         if isinstance(item, Plan) or not holds_plan(item):
             continue
         if isinstance(item, Expr) and hasattr(item, "plan"):
             yield item
-        todo += reversed(item if isinstance(item, tuple) else [getattr(item, n) for n in CHILD_FIELDS[type(item)]])
+        todo += reversed(item if isinstance(item, tuple) else [getattr(item, n) for n in plan_fields(item)])
 
 
 def drivers(scan: Scan) -> list[InSubquery]:
@@ -91,7 +91,7 @@ class Pricing:
 
     def __init__(self, statistics: Statistics) -> None:
         self._statistics = statistics
-        self._known: dict[int, tuple[Plan, Cost]] = {}
+        self._known: dict[int, tuple[Plan, Cost]] = statistics.estimated_costs
 
     @recursive
     def cost(self, plan: Plan) -> Cost:

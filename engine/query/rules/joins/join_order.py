@@ -16,7 +16,6 @@ from typing import Any, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Exists, Expr, InSubquery, Quantified, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
-    CHILD_FIELDS,
     Cut,
     Derived,
     Distinct,
@@ -30,6 +29,7 @@ from exdbsql.engine.query.ir.plan import (
     SetOperation,
     With,
     holds_plan,
+    plan_fields,
     provided_rels,
     used_rels,
     walk,
@@ -52,6 +52,15 @@ class Ordered(NamedTuple):
     leading_cost: float
 
 
+class _Searched(NamedTuple):
+    """The best `tree` for all `rows` of a stream. `costly` has the filters that were taken from each relation."""
+
+    search: JoinSearch
+    tree: Tree
+    costly: list[list[Expr]]
+    rows: float
+
+
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Order every join tree."""
     changed: Plan = _visit(plan, statistics, None, False)
@@ -67,9 +76,9 @@ def _visit(value: Any, statistics: Statistics, limit: Limit | Exists | None, is_
         items = tuple([_visit(item, statistics, None, False) for item in value])
         return value if all(map(is_, value, items)) else items
     inputs, changes = inputs_in_tree(value), {}
-    for name in CHILD_FIELDS[type(value)]:
+    for name in plan_fields(value):
         old = getattr(value, name)
-        if old and (new := _visit(old, statistics, _limit_of_input(value, limit), name in inputs)) is not old:
+        if (new := _visit(old, statistics, _limit_of_input(value, limit), name in inputs)) is not old:
             changes[name] = new
     value = replace(value, **changes) if changes else value
     if is_in_tree or not (inputs or (limit and isinstance(value, Join))):
@@ -102,12 +111,7 @@ def ordered(
     """A stream in the best order for its first `wanted` rows. The result is None if relation `first` cannot lead."""
     if not inputs_in_tree(stream):
         return _with_ordered_input(stream, statistics, first, wanted)
-    graph = JoinGraph(stream)
-    costly = [_take_costly_filters(relation) for relation in graph.relations]
-    passing = share_of(chain(*costly), relations_of(stream), statistics)
-    search = JoinSearch(graph, statistics, apply, is_correlated=bool(used_rels(stream)))
-    tree = search.cheapest()
-    rows = max(1.0, tree.rows * passing)
+    search, tree, costly, rows = searched = _searched(stream, statistics)
     fraction = 1.0 if wanted is None else min(1.0, wanted / rows)
     if first is not None:
         if (leaf := _leaf_led_by(search, first, fraction, statistics)) is None:
@@ -120,7 +124,22 @@ def ordered(
     for one, filters in zip(search.leaves, costly, strict=True):
         (late if tree.rows < one.rows else early).extend(filters)
     plan = push(tree.plan(), early)
+    if not late and relations_of(plan) == relations_of(stream):  # Only the order differs, so the search fits both.
+        statistics.join_searches[id(plan)] = plan, searched
     return Ordered(Filter(plan, tuple(late)) if late else plan, rows, tree.cost, tree.leader.cost)
+
+
+def _searched(stream: Plan, statistics: Statistics) -> _Searched:
+    """Search a stream once. ORDER BY asks about it again for each relation that could lead."""
+    known: dict[int, tuple[Plan, _Searched]] = statistics.join_searches
+    if id(stream) not in known:
+        graph = JoinGraph(stream)
+        costly = [_take_costly_filters(relation) for relation in graph.relations]
+        passing = share_of(chain(*costly), relations_of(stream), statistics) if any(costly) else 1.0
+        search = JoinSearch(graph, statistics, apply, is_correlated=bool(used_rels(stream)))
+        tree = search.cheapest()
+        known[id(stream)] = stream, _Searched(search, tree, costly, max(1.0, tree.rows * passing))
+    return known[id(stream)][1]
 
 
 def _leaf_led_by(search: JoinSearch, first: int, fraction: float, statistics: Statistics) -> Tree | None:

@@ -17,7 +17,7 @@ from typing import Any, Final
 from exdbsql.engine.query.ir import expressions as e
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Exists, Expr, HasMatch, InSubquery
-from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Plan, holds_plan, used_rels, walk
+from exdbsql.engine.query.ir.plan import Plan, holds_plan, plan_fields, used_rels, walk
 from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.rules.access import access_paths
 from exdbsql.engine.query.rules.common import Rule, Statistics
@@ -60,8 +60,8 @@ def _with_decided_drivers(scan: p.Scan) -> Plan:
 
 def _mapped(node: Any, change: Callable[[str, Any], Any]) -> Any:
     """Apply `change` to the name and value of each field that holds a plan."""
-    fields = ((name, getattr(node, name)) for name in CHILD_FIELDS[type(node)])
-    changes = {name: new for name, old in fields if holds_plan(old) and (new := change(name, old)) is not old}
+    fields = ((name, getattr(node, name)) for name in plan_fields(node))
+    changes = {name: new for name, old in fields if (new := change(name, old)) is not old}
     return replace(node, **changes) if changes else node
 
 
@@ -70,6 +70,7 @@ class _Chooser:
 
     def __init__(self, statistics: Statistics, plan_subquery: Rule) -> None:
         self._statistics, self._plan_subquery, self._pricing = statistics, plan_subquery, Pricing(statistics)
+        self._decided: dict[tuple[Expr, float, bool], Expr] = {}
 
     @recursive
     def visit(self, node: Plan, loops: float, share: float) -> Plan:
@@ -129,10 +130,17 @@ class _Chooser:
         if isinstance(value, Exists):
             return _mapped(value, lambda _, query: self.visit(query, tests, 1 / estimate(query, self._statistics)))
         below = is_filter and isinstance(value, e.Logical)
-        changed = _mapped(value, lambda _, part: self._in_expressions(part, tests, is_filter=below))
+
+        def inside(_: str, part: Any) -> Any:
+            return self._in_expressions(part, tests, is_filter=below)
+
         if not _is_saved(value):
-            return changed
-        return self._cheaper_probe(changed, tests, is_filter) or replace(changed, unplanned=None)
+            return _mapped(value, inside)
+        # Both forms of a subquery contain its own subqueries. Deciding for these twice would take exponential time.
+        if (key := (replace(value, plan=value.unplanned), tests, is_filter)) not in self._decided:
+            changed = _mapped(value, inside)
+            self._decided[key] = self._cheaper_probe(changed, tests, is_filter) or replace(changed, unplanned=None)
+        return self._decided[key]
 
     def _cheaper_probe(self, test: InSubquery | HasMatch, tests: float, is_filter: bool) -> Expr | None:
         by_set = self._pricing.of_subquery(test) + tests * unit_costs.PROBE
