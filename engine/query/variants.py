@@ -4,8 +4,9 @@
 2. Before each execution, the statement answers these questions and rounds the answers to classes.
 3. If these answers are new, the statement is planned again with the values of that execution. The new *variant* may ask
    further questions, so the variants are the leaves of a decision tree. Equal plans share their code.
-4. A full tree runs a *fallback* for new answers, which is right for all values. The tree starts over once the fallback
-   may have cost more than planning anew.
+4. In a full tree, new answers are a *miss*. A miss runs the variant of similar answers. Without one, it runs a *fallback*
+   that is right for all values, or is planned for this execution alone if the tables are large.
+5. The tree starts over after many misses, because values and tables change. Each time it waits for more misses.
 
 A variant has parameters where the first plan has them. It keeps no value of the execution that it was planned for.
 Threads share a tree without a lock. A race can only plan a variant twice.
@@ -15,13 +16,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from dataclasses import dataclass
+from operator import eq
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.lazy import Lazy
-from exdbsql.engine.query.questions import UNANSWERED, Buffers, Execution, Question, table_size
+from exdbsql.engine.query.questions import EXACT, UNANSWERED, Buffers, Execution, Question, table_size
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
 Asked = Mapping[Hashable, tuple[Question, Any]]
@@ -30,9 +32,10 @@ MOST_VARIANTS: Final = 24
 _MOST_LEAVES: Final = 256
 _LEAF_BYTES: Final = 300
 _QUESTION_BYTES: Final = 3000
-_FALLBACK_ROWS: Final = 200_000
-"""Scanning so many rows takes about as long as filling a tree."""
-_ROWS_PER_RUN: Final = 100
+_FALLBACK_ROWS: Final = 30_000
+"""Scanning so many rows takes about as long as planning."""
+_MISSES_PER_LEAF: Final = (4, 16, 64)
+"""When a full tree starts over for the first time, the second time, and later."""
 
 
 @dataclass(slots=True, eq=False)
@@ -72,6 +75,14 @@ class _Decision:
                 found += (None,)
         return found
 
+    def nearest(self, answers: tuple[int | None, ...]) -> Any:
+        """The closest branch whose estimates differ by at most one class, if any. Plans rely on the exact answers."""
+        similar = list(self.branches.copy().items())
+        for at, ((_, classes), answer) in enumerate(zip(self.questions, answers, strict=True)):
+            allowed = (answer,) if answer is None or classes is EXACT else (answer - 1, answer, answer + 1)
+            similar = [branch for branch in similar if branch[0][at] in allowed]
+        return max(similar, key=lambda branch: sum(map(eq, branch[0], answers)))[1] if similar else None
+
 
 class Variants:
     """The plans of one statement.
@@ -98,12 +109,13 @@ class Variants:
         self._first, self._stores, self._replan, self._make_room = first, stores, replan, make_room
         self._root = _Decision(asked, first)
         self._may_read = True
+        self._misses_per_leaf: tuple[int, ...] = _MISSES_PER_LEAF
         self._forget()
 
     def _forget(self) -> None:
         self.plans = [self._first]
         self._fallback: Variant | None = None
-        self._leaves = self._fallback_rows = 0
+        self._leaves = self._misses = 0
 
     def call(self, txn: Any, values: tuple[Any, ...]) -> Any:
         """Run the statement."""
@@ -141,15 +153,29 @@ class Variants:
 
     def _missing(self, execution: Execution) -> Variant:
         if len(self.plans) >= MOST_VARIANTS or self._leaves >= _MOST_LEAVES:
-            self._fallback_rows += _ROWS_PER_RUN + sum(table_size(store)(*execution) for store in self._stores)
-            if self._fallback_rows < _FALLBACK_ROWS:
-                fallback = self._fallback = self._fallback or self._planned(None)[0]
-                return fallback
+            self._misses += 1
+            if self._misses <= self._leaves * self._misses_per_leaf[0]:
+                return self._substitute(execution)
+            self._misses_per_leaf = self._misses_per_leaf[1:] or self._misses_per_leaf
             self._root.branches = {}
             self._forget()
         variant, asked = self._planned(execution)
         self._insert(variant, dict(asked), execution)
         return variant
+
+    def _substitute(self, execution: Execution) -> Variant:
+        """The plan for a miss."""
+        node: Any = self._root
+        while type(node) is _Decision:
+            answers = node.answers(*execution)
+            node = node.branches.get(answers) or node.nearest(answers)
+        if isinstance(node, Variant):
+            return node
+        if sum(table_size(store)(*execution) for store in self._stores) >= _FALLBACK_ROWS:
+            planned = self._replan(execution, self.plans)
+            return planned[0] if planned else self._first
+        fallback = self._fallback = self._fallback or self._planned(None)[0]
+        return fallback
 
     def _planned(self, execution: Execution | None) -> tuple[Variant, Asked]:
         variant, asked = self._replan(execution, self.plans) or (self._first, {})

@@ -172,6 +172,8 @@ class KeyRanges:
 
 def _segments(boxes: list[Box], at: int) -> list[tuple[Interval, list[Box]]]:
     """Cut a column at the edges of all boxes. A segment of one value comes with the boxes that allow it."""
+    if len(boxes) == 1:
+        return [(one, boxes if one[0][:2] == one[1][:2] else []) for one in boxes[0].get(at, EVERYTHING)]
     edges = [(edge, number) for number, box in enumerate(boxes) for one in box.get(at, EVERYTHING) for edge in one]
     edges.sort()
     found: list[tuple[Interval, list[Box]]] = []

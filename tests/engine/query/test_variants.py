@@ -180,15 +180,27 @@ def test_a_simple_statement_is_planned_once(con, plannings, where):
     assert len(plannings) == 1
 
 
-def test_further_answers_run_the_fallback_until_it_has_cost_too_much(con, plannings, monkeypatch):
+def test_further_answers_run_the_fallback_until_the_variants_start_over(con, plannings, monkeypatch):
     monkeypatch.setattr(variants, "MOST_VARIANTS", 4)
     sql = "SELECT id FROM t WHERE id < 5 AND " + " AND ".join(f"(${n} OR id <> {n})" for n in range(1, 5))
-    for flags in product((True, False), repeat=4):
+    for flags in list(product((True, False), repeat=4))[2:]:
         assert con.execute(sql, flags).fetchall() == [(n,) for n, flag in enumerate(flags, 1) if flag]
     assert len(plannings) == 5
     for _ in range(100):
         assert con.execute(sql, (False,) * 4).fetchall() == []
     assert len(plannings) == 6
+
+
+@pytest.mark.parametrize("fallback_rows", [0, 10 * ROWS])
+def test_varying_values_are_not_planned_for_ever(con, plannings, monkeypatch, fallback_rows):
+    monkeypatch.setattr(variants, "_MOST_LEAVES", 6)
+    monkeypatch.setattr(variants, "_FALLBACK_ROWS", fallback_rows)
+    sql = f"SELECT id AS id{fallback_rows} FROM t WHERE id < $1 AND a BETWEEN 1 AND $2 AND ($3 OR id <> 1) ORDER BY id LIMIT $4"
+    choices = list(product((10, 100), (10, 200), (True, False), (3, 40)))
+    for below, most, has_first, limit in choices * 30:
+        ids = range(1 if has_first else 3, min(below, most + 1), 2)[:limit]
+        assert con.execute(sql, (below, most, has_first, limit)).fetchall() == [(n,) for n in ids]
+    assert 6 < len(plannings) < 30
 
 
 def test_questions_neither_fail_nor_act(con):

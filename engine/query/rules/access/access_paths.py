@@ -25,6 +25,7 @@ from exdbsql.engine.query.ir.plan import (
     RangeAccess,
     Scan,
     SearchAccess,
+    SeekAccess,
     TidAccess,
     UnionAccess,
     holds_plan,
@@ -40,7 +41,18 @@ from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.costing import unit_costs
 from exdbsql.schema.base.recursion import recursive
 
-__all__ = ["SOME_ROWS", "OrderedPath", "Path", "apply", "best_path", "choose", "counted", "ordered_path", "paths"]
+__all__ = [
+    "SOME_ROWS",
+    "OrderedPath",
+    "Path",
+    "apply",
+    "best_path",
+    "choose",
+    "counted",
+    "is_small_lookup",
+    "ordered_path",
+    "paths",
+]
 
 _NO_INDEX: Final = Candidate(None, (), False)
 _FEW_ROWS: Final = 16
@@ -124,7 +136,19 @@ def _compared(found: list[Path], scan: Scan, statistics: Statistics) -> list[Pat
     if unique := [path for path in found if path.is_unique and path.rows <= _FEW_ROWS]:
         return unique
     are_alike = len({(path.used, path.candidate.predicate, path.may_be_wide) for path in found}) == 1
-    return found if are_alike else [counted(path, scan, statistics) for path in found]
+    if are_alike:
+        return found
+    if any(is_small_lookup(path, scan, statistics) for path in found):
+        found = [path for path in found if not isinstance(path.access, RangeAccess) or used_rels(path.access)]
+    return [counted(path, scan, statistics) for path in found]
+
+
+def is_small_lookup(path: Path, scan: Scan, statistics: Statistics) -> bool:
+    """Whether a path looks up one key with so few rows that reading them costs less than counting a range."""
+    if not isinstance(path.access, SeekAccess) or statistics.row_count(scan.table) < SOME_ROWS:
+        return False
+    count = statistics.count(scan.table, path.access)
+    return count is not None and count <= _FEW_ROWS
 
 
 def _is_narrower(path: Path, other: Path) -> bool:

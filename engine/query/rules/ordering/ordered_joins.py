@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from exdbsql.engine.query.ir.plan import Filter, Join, Plan, ProjectSet, Scan, SortKey, leading_relation
+from exdbsql.engine.query.ir.plan import Filter, Join, Plan, ProjectSet, Scan, SortKey, holds_plan, leading_relation
 from exdbsql.engine.query.ir.volatility import has_effects
+from exdbsql.engine.query.rules.access.access_paths import is_small_lookup, paths
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.estimates import estimate
 from exdbsql.engine.query.rules.joins import join_order
@@ -37,6 +38,10 @@ def by_index(
         for one in scans:
             if one.width == len(keys) and is_surely_best(one, statistics):
                 return Presorted(one.scan, one.width), 0.0
+        for path in paths(scan, statistics):
+            is_rival = not holds_plan(scan.filters) and all(path.used - one.range.path.used for one in scans)
+            if is_rival and is_small_lookup(path, scan, statistics):
+                return None
     scale = growth(scan, statistics)
     rows = estimate(stream, statistics) * scale
     best, share, cost = cheapest(scans, keys, rows, demand, statistics)
