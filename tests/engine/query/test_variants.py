@@ -180,6 +180,14 @@ def test_a_simple_statement_is_planned_once(con, plannings, where):
     assert len(plannings) == 1
 
 
+def test_a_limit_that_decides_nothing_makes_no_variant(con, plannings):
+    for limit in (1, 100, 3000):
+        assert (
+            len(con.execute("SELECT id AS paged FROM t WHERE id > 5 ORDER BY id LIMIT ?", (limit,)).fetchall()) == limit
+        )
+    assert len(plannings) == 1
+
+
 def test_further_answers_run_the_fallback_until_the_variants_start_over(con, plannings, monkeypatch):
     monkeypatch.setattr(variants, "MOST_VARIANTS", 4)
     sql = "SELECT id FROM t WHERE id < 5 AND " + " AND ".join(f"(${n} OR id <> {n})" for n in range(1, 5))

@@ -4,6 +4,7 @@
 """
 
 from dataclasses import replace
+from functools import partial
 
 from exdbsql.engine.query.ir.plan import Limit, LimitWithTies, Plan, Project, leading_scan
 from exdbsql.engine.query.rules.common import Statistics, map_plans
@@ -20,7 +21,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
             return node
         if isinstance(node.child, Project) and leading_scan(node.child.child):
             return node
-        found = OrderedInput(statistics).rows(node.child, (), Demand(rows_wanted(node, statistics)))
+        found = OrderedInput(statistics).rows(node.child, (), Demand(partial(rows_wanted, node, statistics)))
         return replace(node, child=found.plan) if found else node
 
     changed: Plan = map_plans(plan, change)

@@ -41,7 +41,7 @@ class OrderedInput:
         if demand.rows is None or node is source:
             return demand
         ratio = estimate(source, self._statistics) / estimate(node, self._statistics)
-        return demand._replace(rows=max(1.0, demand.rows * ratio))
+        return demand._replace(wanted=max(1.0, demand.rows * ratio))
 
     # rows nodes
 

@@ -31,7 +31,7 @@ def by_index(
     stream: Plan, scan: Scan, keys: Sequence[SortKey], demand: Demand, statistics: Statistics
 ) -> tuple[Presorted, float] | None:
     """The stream in the order of an index of one of its tables, and its cost. None if sorting costs less."""
-    scans = [one for one in ordered_scans(scan, keys, statistics) if demand.rows or one.width == len(keys)]
+    scans = [one for one in ordered_scans(scan, keys, statistics) if one.width == len(keys) or demand.rows]
     if not scans:
         return None
     if stream is scan and not demand.is_grouped:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Expr, IsNull, Not
@@ -25,12 +25,17 @@ class Demand(NamedTuple):
     """What the reader of a node needs.
 
     Attributes:
-        rows: how many rows it probably reads, or None for all.
+        wanted: `rows`, or a function that asks for it. Each execution repeats a question, so it is put off until needed.
         is_grouped: it also reads all rows that tie with the last one, and does more work per row than a top-N sort.
     """
 
-    rows: float | None
+    wanted: float | Callable[[], float | None] | None
     is_grouped: bool = False
+
+    @property
+    def rows(self) -> float | None:
+        """How many rows it probably reads, or None for all."""
+        return self.wanted() if callable(self.wanted) else self.wanted
 
 
 class Presorted(NamedTuple):
