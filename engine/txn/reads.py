@@ -23,6 +23,7 @@ from exdbsql.engine.txn.index_scan import (
     scan_mixed,
 )
 from exdbsql.engine.txn.old_searches import search_old
+from exdbsql.engine.txn.table_scan import TableScan, is_large
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
 
+_POINTER_BYTES: Final = 8
 _LARGE_BUCKET: Final = 256
 _WRITES_PER_VALUE: Final = 200
 """An index lookup that regards own writes takes as long as a test of so many writes for deletions."""
@@ -82,11 +84,29 @@ class Reads(View):
         lists = self._lists(store, (ROWS,))
         return list(self._merged(store).values()) if lists is None else lists[0]
 
+    def scan_in_batches(self, store: TableStore) -> Iterable[Row]:
+        """Like `scan`, but it makes no copy of the table where there is no cached list."""
+        lists = self.cached_lists(store, ROWS)
+        return TableScan(self, store) if lists is None else lists[0]
+
+    def cached_lists(self, store: TableStore, *positions: int) -> list[list[Any]] | None:
+        """Like `columns`. Return None if the table cannot cache them. The caller then uses a `TableScan`."""
+        self.record_scan(store)
+        room = None if self._database.memory_limit is None else self._database.room_for_scans()
+        if room is not None and room < store.count() * _POINTER_BYTES and not store.has_cached_rows():
+            return None
+        return self._lists(store, positions)
+
+    def record_scan(self, store: TableStore) -> None:
+        """Record that a result depends on all rows of a table. Only SERIALIZABLE needs this."""
+
     def columns(self, store: TableStore, *positions: int) -> list[list[Any]]:
         """The values of some columns of all rows, each a list, in the same order of rows; shared as those of `scan`."""
         lists = self._lists(store, positions)
         if lists is not None:
             return lists
+        if is_large(store):
+            return TableScan(self, store).columns(positions)
         rows = list(self._merged(store).values())
         return [list(map(itemgetter(position), rows)) for position in positions]
 
@@ -120,7 +140,9 @@ class Reads(View):
         number, overlay = store.count(), self.by_table.get(store)
         if overlay is not None:
             number += store.get_many(overlay.writes).count(None) - countOf(overlay.writes.values(), None)
-        return number if store.changed_at <= self.snapshot else len(self._merged(store))
+        if store.changed_at <= self.snapshot:
+            return number
+        return sum(map(len, TableScan(self, store).batches())) if is_large(store) else len(self._merged(store))
 
     def _merged(self, store: TableStore) -> Mapping[Key, Row]:
         return store.rows_at(self.snapshot, self.by_table[store].writes if store in self.by_table else None)

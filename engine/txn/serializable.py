@@ -149,6 +149,10 @@ class SerializableTransaction(Transaction):
             reads.keys.update(keys)
         return super().get_each(store, keys)
 
+    def record_scan(self, store: TableStore) -> None:
+        """Record that a result depends on all rows of a table."""
+        self._reads_of(store).read_all()
+
     def rows(self, store: TableStore) -> Sequence[Row]:
         """All rows, in no particular order."""
         self._reads_of(store).read_all()

@@ -16,6 +16,7 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.placeholders import placeholder_number, with_casts
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.query.functions.conversions import can_assign
+from exdbsql.engine.query.parser.explain_options import read_explain
 from exdbsql.monitoring.query_text import ParameterValues
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
@@ -57,10 +58,11 @@ class Prepare:
 
 @dataclass(frozen=True, slots=True)
 class Execute:
-    """EXECUTE name (expressions)."""
+    """EXECUTE name (expressions). `explain` is the text of a preceding EXPLAIN with its options."""
 
     name: str
     arguments: tuple[str, ...]
+    explain: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +120,17 @@ def read_execute(reader: TokenReader) -> Execute:
     return Execute(name, tuple(arguments))
 
 
+def read_explain_execute(reader: TokenReader) -> Execute | None:
+    """What follows EXPLAIN, or None if it explains another statement than EXECUTE."""
+    options = read_explain(reader.text)
+    assert options is not None
+    while reader.peek() is not None and reader.offset < options.start:
+        reader.take()
+    if not reader.accept("execute"):
+        return None
+    return replace(read_execute(reader), explain=reader.text[: options.start])
+
+
 def read_deallocate(reader: TokenReader) -> Deallocate:
     """What follows DEALLOCATE."""
     reader.accept("prepare")
@@ -144,7 +157,8 @@ def run_prepared(session: CommandSession, statement: Prepare | Execute | Dealloc
             return Shape("PREPARE"), None, 0, None
         case Execute(name, arguments):
             found = _known(session, name)
-            return session.run(with_casts(found.text, found.types), _values(session, found, arguments) or None)
+            text = statement.explain + with_casts(found.text, found.types)
+            return session.run(text, _values(session, found, arguments) or None)
         case Deallocate(name):
             if name is None:
                 known.clear()

@@ -29,7 +29,8 @@ class ParameterValues(str):
 def without_secrets(sql: object, length: int = MAX_LENGTH) -> str:
     """The start of a statement as a valid text value, without the passwords of roles and the arguments of EXECUTE."""
     text = _valid_text(str(sql)[:length])
-    if isinstance(sql, ParameterValues) or first_word(text) == "EXECUTE":
+    word = first_word(text)
+    if isinstance(sql, ParameterValues) or word == "EXECUTE" or (word == "EXPLAIN" and "execute" in text.lower()):
         return normalize(text)[1][:length]
     return redact(text)
 

@@ -96,6 +96,8 @@ class Statement:
                 return session.run(self.text)[0]
             case Fetch(name) if name in session.block.cursors:
                 return session.block.cursors[name].shape
+            case Execute(explain=explain) if explain:
+                return session.plan(f"{explain} SELECT").shape  # Only the options decide the column.
             case Execute(name) if name in session.prepared:
                 return from_sql(session, session.prepared[name]).shape(session)
             case Exchange():
@@ -111,7 +113,7 @@ def statements_of(sql: str) -> list[Statement]:
     return [Statement(text, at, first_word(text)) for text, at in split_statements(sql)] or [Statement("", 0, "")]
 
 
-DESCRIBED_LATE: Final = frozenset({"SHOW", "DESCRIBE", "FETCH", "EXECUTE", "SCATTER", "GATHER"})
+DESCRIBED_LATE: Final = frozenset({"SHOW", "DESCRIBE", "FETCH", "EXECUTE", "EXPLAIN", "SCATTER", "GATHER"})
 """Utility statements that return rows."""
 
 

@@ -237,6 +237,11 @@ def _alias_cast(current: AnyFunction, binder: ExpressionBinder, node: syntax.Cas
     return None if is_text else current(binder, node)
 
 
+@LEVEL_1.replaces(rows.between)
+def _between_as_records(*_: Any) -> None:
+    """Leave a row to the BETWEEN of other values."""
+
+
 @LEVEL_1.replaces(rows.compared_as_records)
 def _compared_by_fields(_: AnyFunction, binder: ExpressionBinder, node: syntax.Operator, op: str, sides: Any) -> Expr:
     if not all(isinstance(side, list) for side in sides):

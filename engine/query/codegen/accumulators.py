@@ -19,6 +19,7 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, provided_rels
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.runtime.aggregation import grouped_batches
+from exdbsql.engine.query.runtime.running_states import PENDING_VALUES, FloatSpread, IntervalSum, NumericSpread, RealSum
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -33,6 +34,20 @@ class _Slot(NamedTuple):
     add_list: str
 
 
+class GroupCode(NamedTuple):
+    """The lines that add one row to its group, and source of the list of groups after the last row."""
+
+    steps: list[str]
+    groups: str
+
+
+_STATES: Final = {
+    "real": RealSum,
+    "interval": IntervalSum,
+    "numeric spread": NumericSpread,
+    "float spread": FloatSpread,
+}
+_APPEND: Final = f"{{0}}.append({{1}}) if len({{0}}) < {PENDING_VALUES} else {{0}}.add(({{1}},))"
 _SLOTS: Final = {
     "count": _Slot("0", "{0} += 1", "{0} += len({1})"),
     "total": _Slot("0", "{0} += {1}", "{0} += sum({1})"),
@@ -46,6 +61,7 @@ _SLOTS: Final = {
         "None", "if {0} is None or {1} > {0}: {0} = {1}", "{0} = max({1} if {0} is None else ({0}, max({1})))"
     ),
     "set": _Slot("set()", "{0}.add({1})", "{0}.update({1})"),
+    **dict.fromkeys(_STATES, _Slot("{state}()", _APPEND, "{0}.add({1})")),
 }
 
 _RESULTS: Final = {
@@ -59,6 +75,15 @@ _RESULTS: Final = {
     "max_value({0})": ("{0}", "max"),
     "bool_and({0})": ("{0}", "min"),
     "bool_or({0})": ("{0}", "max"),
+    "sum_real({0})": ("{0}.total()", "real"),
+    "sum_interval({0})": ("{0}.total()", "interval"),
+    "avg_interval({0})": ("{0}.mean()", "interval"),
+    **{
+        f"{name}_{kind}({arguments})": (f"{{0}}.variance(population={population}, root={root})", f"{kind} spread")
+        for name, root in (("variance", False), ("stddev", True))
+        for arguments, population in (("{0}", False), ("{0}, True", True))
+        for kind in ("numeric", "float")
+    },
 }
 """By the template of an aggregate over a list: its result, and the slots that this reads.
 
@@ -68,7 +93,9 @@ _RESULTS: Final = {
 
 def can_accumulate(call: AggregateCall) -> bool:
     """Whether an aggregate has a running state. The others need the list of their values."""
-    return not (call.template or call.machine or call.order) and _template(call) in _RESULTS
+    if call.template or call.machine or call.order or (result := _RESULTS.get(_template(call))) is None:
+        return False
+    return not (call.distinct and result[1] in _STATES)
 
 
 def _template(call: AggregateCall) -> str:
@@ -99,8 +126,12 @@ class Accumulators:
         if len(clauses) > MOST_LOOPS:
             bound = ", ".join(frame.columns.values() or [frame.env[rel] for rel in provided_rels(self._plan.child)])
             clauses = [f"for ({bound}) in (({bound}) {self._streams.joined(clauses)})"]
+        return self._loop(with_yield_points(clauses), self.start())
+
+    def start(self) -> GroupCode:
+        """Add the lines that make the empty states. The caller writes the loop over the input."""
         steps = [line for (test, arg, _), slots in self._inputs.items() for line in self._steps(test, arg, slots)]
-        return self._groups(with_yield_points(clauses), key_of(self._hashed, self._compiler), steps)
+        return self._groups(key_of(self._hashed, self._compiler), steps)
 
     def rows_in_batches(self, clauses: list[str], columns: list[str], arg: Expr | None) -> str:
         """Like `rows`, for clauses over the lists in `columns`. No call has a FILTER or another argument than `arg`."""
@@ -119,15 +150,20 @@ class Accumulators:
         if of_values:
             of_rows += [f"if {values} := [value for value in {values} if value is not None]:", *indented(of_values)]
         batches = f"{module.bind('grouped_batches', grouped_batches)}({fill}, {', '.join(columns)})"
-        return self._groups([f"for {key}, {values} in {batches}", f"if {values}", YIELD_CLAUSE], key, of_rows)
+        return self._loop(
+            [f"for {key}, {values} in {batches}", f"if {values}", YIELD_CLAUSE], self._groups(key, of_rows)
+        )
 
-    def _groups(self, clauses: list[str], code: str, steps: list[str]) -> str:
+    def _loop(self, clauses: list[str], code: GroupCode) -> str:
+        self._frame.lines += nested_loops(clauses, code.steps)
+        return self._frame.assign("grouped", code.groups)
+
+    def _groups(self, code: str, steps: list[str]) -> GroupCode:
         """Run `steps` on the state of the group whose key `code` computes."""
         frame, state, hashed, key = self._frame, self._state, self._hashed, self._module.name("key")
         if not hashed:
             frame.lines += [f"{slot} = {value}" for slot, value in self._initial.items()]
-            frame.lines += nested_loops(clauses, steps)
-            return frame.assign("grouped", f"[({', '.join(self._results)},)]")
+            return GroupCode(steps, f"[({', '.join(self._results)},)]")
         parts = iter([key] if len(hashed) == 1 else [f"{key}[{at}]" for at in range(len(hashed))])
         keys = [self._slot(self._compiler.value(k)) if k in self._dependent else next(parts) for k in self._plan.keys]
         initial = f"[{', '.join(self._initial.values())}]"
@@ -136,12 +172,11 @@ class Accumulators:
             find = [f"if ({state} := {groups}.get({key} := {code})) is None: {state} = {groups}[{key}] = {initial}"]
         else:
             groups = frame.assign(
-                "groups", f"defaultdict(lambda: {initial})" if "set()" in initial else f"defaultdict({initial}.copy)"
+                "groups", f"defaultdict(lambda: {initial})" if "()" in initial else f"defaultdict({initial}.copy)"
             )
             find = [f"{state} = {groups}[{code}]"]
-        frame.lines += nested_loops(clauses, find + steps)
         values = ", ".join(keys + self._results)
-        return frame.assign("grouped", f"[({values},) for {key}, {state} in {groups}.items() {YIELD_CLAUSE}]")
+        return GroupCode(find + steps, f"[({values},) for {key}, {state} in {groups}.items() {YIELD_CLAUSE}]")
 
     def _slot(self, initial: str) -> str:
         slot = f"{self._state}[{len(self._initial)}]" if self._plan.keys else self._module.name("running")
@@ -167,7 +202,8 @@ class Accumulators:
             kind = "count"
         slots = self._inputs.setdefault((call.condition, arg, number), {})
         if kind not in slots:
-            slots[kind] = self._slot(_SLOTS[kind].initial)
+            state = self._module.bind("RunningState", _STATES[kind]) if kind in _STATES else ""
+            slots[kind] = self._slot(_SLOTS[kind].initial.format(state=state))
         return slots[kind]
 
     def _steps(self, condition: Expr | None, arg: Expr | None, slots: dict[str, str]) -> list[str]:

@@ -1,7 +1,7 @@
 """Generates code for grouping.
 
-Counts, sums, averages and extremes keep a running state (`accumulators`). If another aggregate needs all its values,
-each group is a list, and each aggregate is one call that loops over it.
+Counts, sums, averages, variances and extremes keep a running state (`accumulators`). If another aggregate needs all
+its values, each group is a list, and each aggregate is one call that loops over it.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.accumulators import Accumulators, can_accumulate
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan, enter
+from exdbsql.engine.query.codegen.deferral import only_if
 from exdbsql.engine.query.codegen.fixed_point import FixedPoint
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, append_to_lists, indented, nested_loops
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
@@ -25,6 +26,7 @@ from exdbsql.engine.query.ir.plan import (
     OrderColumn,
     Scan,
     SortKey,
+    holds_plan,
     leading_scan,
     provided_rels,
     used_rels,
@@ -32,6 +34,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.costing.estimates import scans_by_rel
+from exdbsql.engine.txn.table_scan import TableScan
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -62,6 +65,38 @@ class AggregateCompiler:
             count = self.streams.scans.count(plan.child, inner)
         if count is not None:
             return frame.assign("grouped", f"[({f'{count}, ' * len(plan.calls)})]")
+        if found := self._large_column_scan(plan, frame):
+            return self._cached_or_in_batches(plan, found, frame, inner)
+        return self._hashed(plan, frame, inner)
+
+    def _large_column_scan(self, plan: Aggregate, frame: Frame) -> ColumnScan | None:
+        """The columnar scan of a large table below running aggregates that are computed once."""
+        scan, parts = plan.child, (plan.keys, plan.calls)
+        if not isinstance(scan, Scan) or scan.access is not None or not self.streams.scans.may_use_batches(scan.table):
+            return None
+        if frame.lines is not self.module.root.lines or holds_plan((*parts, scan.filters)):
+            return None
+        fixed = FixedPoint.of(self, plan, frame)
+        found = column_scan(scan, parts) if fixed is None else fixed.found
+        return found if all(map(can_accumulate, plan.calls)) else None
+
+    def _cached_or_in_batches(self, plan: Aggregate, found: ColumnScan, frame: Frame, inner: Frame) -> str:
+        """Group the cached columns if the table has them at run time, or else batches of its rows."""
+        module, scan = self.module, found.scan
+        store, grouped = module.store(scan.table), module.name("grouped")
+        lists = frame.assign("cached", f"txn.cached_lists({store}, {', '.join(map(str, found.positions))})")
+        with only_if(f"{lists} is not None", frame):
+            column_lists(found, frame, lists)
+            frame.add(f"{grouped} = {self._hashed(plan, frame, inner)}")
+        with only_if(f"{lists} is None", frame):
+            inner = Frame(module, frame.lines, dict(frame.env))
+            rows = f"{module.bind('TableScan', TableScan)}(txn, {store})"
+            clauses = [f"for {self.streams.variable(scan.rel, scan.alias, inner)} in {rows}"]
+            clauses += self.streams.conditions(scan.filters, inner)
+            frame.add(f"{grouped} = {self._accumulated(plan, set(), clauses, inner)}")
+        return grouped
+
+    def _hashed(self, plan: Aggregate, frame: Frame, inner: Frame) -> str:
         fixed = FixedPoint.of(self, plan, frame)
         if fixed is None:
             return self._general(plan, frame, inner)

@@ -46,8 +46,8 @@ def column_scan(plan: Plan, wanted: Sequence[Any], most: int = MOST_COLUMNS) -> 
     return ColumnScan(plan, tuple(positions)) if 0 < len(positions) <= most else None
 
 
-def column_lists(found: ColumnScan, frame: Frame) -> list[str]:
-    """The variables of the lists, made before the loops."""
+def column_lists(found: ColumnScan, frame: Frame, source: str = "") -> list[str]:
+    """The variables of the lists, made before the loops. `source` has the lists if the caller has read them."""
     module = frame.module
     store = module.store(found.scan.table)
     key = ("columns", found.scan.table, found.positions)
@@ -55,9 +55,8 @@ def column_lists(found: ColumnScan, frame: Frame) -> list[str]:
     if names is None:
         definition = module.database.table(found.scan.table).definition
         made = [module.name(f"all_{definition.columns[i].name}") for i in found.positions]
-        module.root.add(
-            f"{', '.join(made)}, = {module.reader}.columns({store}, {', '.join(map(str, found.positions))})"
-        )
+        source = source or f"{module.reader}.columns({store}, {', '.join(map(str, found.positions))})"
+        module.root.add(f"{', '.join(made)}, = {source}")
         names = module.hoisted[key] = " ".join(made)
     return names.split()
 

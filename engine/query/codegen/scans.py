@@ -28,6 +28,7 @@ from exdbsql.engine.query.ir.volatility import (
     needs_guard,
 )
 from exdbsql.engine.query.runtime.scans import count_in_index, filtered, filtered_by_key, scan_lazily
+from exdbsql.engine.txn.table_scan import is_large
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
@@ -149,7 +150,7 @@ class ScanCompiler:
 
         Where some filters depend on a relation outside, which has the scan done again for each of its rows, the others are tried once.
         """
-        rows = self.all_rows(plan.table)
+        rows = self._one_pass(plan)
         outer = [f for f in plan.filters if used_rels(f) - {plan.rel}]
         local = tuple(f for f in plan.filters if f not in outer)
         if not outer or not local or needs_guard(local):
@@ -162,6 +163,17 @@ class ScanCompiler:
             made = self.module.root.assign(f"some_{plan.alias}", f"[{name} {self.streams.joined(clauses)}]")
             self.module.hoisted[key] = made
         return self.module.hoisted[key], outer
+
+    def may_use_batches(self, table: str) -> bool:
+        """Whether scans of a table get the code that reads it in batches."""
+        return self.module.reader == "txn" and is_large(self.module.database.table(table))
+
+    def _one_pass(self, plan: Scan) -> str:
+        """Source of the iterable of a loop over a whole table. It is a bare variable only if it is a list."""
+        if not self.may_use_batches(plan.table):
+            return self.all_rows(plan.table)
+        rows = self.module.root.assign(f"rows_{plan.alias}", f"txn.scan_in_batches({self.module.store(plan.table)})")
+        return f"iter({rows})"
 
     def all_rows(self, table: str) -> str:
         """The variable of a table's rows, a list that may be shared, made before the loops."""
@@ -230,7 +242,7 @@ class ScanCompiler:
         local = [f for f in plan.filters if used_rels(f) <= {plan.rel} and not needs_guard(f)]
         outer = [f for f in plan.filters if f not in local]
         table = self.module.name(f"hash_{plan.alias}")
-        rows = self._all_keyed_rows(plan.table) if plan.keyed else self.all_rows(plan.table)
+        rows = self._all_keyed_rows(plan.table) if plan.keyed else self._one_pass(plan)
         loop = [f"for {name} in {rows}", *self.streams.conditions(local, inner)]
         key = ", ".join(f"{name}[{i}]" for i in access.columns)
         self.streams.fill(table, loop, key if len(access.columns) == 1 else f"({key})", name, self.module.root)

@@ -7,8 +7,10 @@ from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.codegen.accumulators import Accumulators, can_accumulate
 from exdbsql.engine.query.codegen.deferral import computed_once
-from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, nested_loops
+from exdbsql.engine.query.codegen.yield_points import with_yield_points
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
@@ -17,7 +19,6 @@ from exdbsql.engine.query.ir.plan import (
     GroupingSets,
     Plan,
     ProjectSet,
-    provided_rels,
     used_rels,
 )
 from exdbsql.engine.query.library.array_values import side_by_side, with_ordinality
@@ -76,25 +77,30 @@ class SetCompiler:
     # grouping sets
 
     def grouping_sets(self, plan: GroupingSets, frame: Frame) -> list[str]:
-        """The groups of every set, one after the other; the rows are gathered once."""
+        """The groups of every set, one after the other. The input is read once."""
         inner = Frame(self.module, frame.lines, dict(frame.env))
-        clauses = self.streams.stream(plan.child, inner)
-        pattern = self.streams.pattern(plan.child, inner)
-        member = f"({pattern})" if "," in pattern else pattern or "None"
-        members = frame.assign("gathered", f"[{member} {self.streams.joined(clauses)}]")
-        self.gathered[plan.child] = [f"for {member if pattern else '_'} in {members}"]
-        variables = {rel: inner.env[rel] for rel in provided_rels(plan.child)}
-        parts = []
-        for places in plan.sets:
-            own = Frame(self.module, frame.lines, {**frame.env, **variables})
-            keys = tuple(plan.keys[i] for i in places)
-            rows = self.streams.rows.aggregates.rows(
-                Aggregate(plan.rel, Gathered(plan.child), keys, plan.calls, not places), own
-            )
-            parts.append(self._widened(rows, places, plan))
+        clauses = self.streams.stream(plan.child, inner, once=True)
+        sets = [
+            Aggregate(plan.rel, Gathered(plan.child), tuple(plan.keys[i] for i in places), plan.calls, not places)
+            for places in plan.sets
+        ]
+        if plan.calls and all(map(can_accumulate, plan.calls)) and 0 < len(clauses) <= MOST_LOOPS:
+            codes = [Accumulators(self.streams, one, set(), inner).start() for one in sets]
+            frame.lines += nested_loops(with_yield_points(clauses), [line for code in codes for line in code.steps])
+            groups = [frame.assign("grouped", code.groups) for code in codes]
+        else:
+            self._gather(plan.child, clauses, inner)
+            groups = [self.streams.rows.aggregates.rows(one, inner) for one in sets]
+        parts = [self._widened(rows, places, plan) for rows, places in zip(groups, plan.sets, strict=True)]
         variable = self.streams.variable(plan.rel, "group", frame)
         rows = frame.assign("all_groups", f"[{', '.join('*' + p for p in parts)}]")
         return [f"for {variable} in {rows}"]
+
+    def _gather(self, plan: Plan, clauses: list[str], frame: Frame) -> None:
+        pattern = self.streams.pattern(plan, frame)
+        member = f"({pattern})" if "," in pattern else pattern or "None"
+        members = frame.assign("gathered", f"[{member} {self.streams.joined(clauses)}]")
+        self.gathered[plan] = [f"for {member if pattern else '_'} in {members}"]
 
     def _widened(self, rows: str, places: tuple[int, ...], plan: GroupingSets) -> str:
         mask = sum(1 << i for i in range(len(plan.keys)) if i not in places)

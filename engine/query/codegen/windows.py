@@ -8,6 +8,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import count
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.aggregates import null_tested
@@ -57,10 +58,22 @@ class WindowCompiler:
         """Clauses that walk over the rows of the child, and one tuple of the functions' values for each."""
         if plan.presorted:
             return self._on_demand(plan, frame)
+        if plan in self.module.pipelined:
+            return self._numbered(plan, frame)
         source = _Rows.of(self, plan.child, frame)
         columns = self._columns(plan, source)
         target = self.streams.variable(plan.rel, "window", frame)
         return [f"for {source.row}, {target} in zip({source.rows}, zip({', '.join(columns)}))"]
+
+    def _numbered(self, plan: Window, frame: Frame) -> list[str]:
+        """Clauses that compute ``row_number() OVER ()`` as the rows pass."""
+        module, streams = self.module, self.streams
+        streams.scans.expect_first(plan.child, str(module.pipelined.first_rows(plan)))
+        clauses = streams.stream(plan.child, frame)
+        row, name = f"({streams.pattern(plan.child, frame)})", module.name("numbered")
+        numbers = f"{module.bind('count_from', count)}(1), " * len(plan.calls)
+        frame.define(name, [], Frame(module), f"zip(({row} {streams.joined(clauses)}), zip({numbers}))")
+        return [f"for {row}, {streams.variable(plan.rel, 'window', frame)} in {name}()"]
 
     def _on_demand(self, plan: Window, frame: Frame) -> list[str]:
         """Clauses over a generator that computes the functions for ever longer prefixes of an ordered input."""

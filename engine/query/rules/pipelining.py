@@ -13,7 +13,8 @@ In the streaming form of a query, the client is such a reader too.
 
 from __future__ import annotations
 
-from typing import Final
+from collections import Counter
+from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Call, Exists, Expr, InSubquery, Quantified
 from exdbsql.engine.query.ir.plan import (
@@ -52,12 +53,13 @@ from exdbsql.engine.query.ir.volatility import (
     is_volatile,
 )
 from exdbsql.engine.query.library.series import ITERATORS
+from exdbsql.engine.query.rules.ordering.window_order import only_counts
 from exdbsql.schema.base.recursion import recursive
 
 _MOST_SUBQUERIES: Final = 100
 """Nested generators use the stack, so a statement with more pipelined subqueries than this builds lists instead."""
 _FIRST_ROWS: Final = 32
-_READERS: Final = frozenset((Limit, LimitWithTies, Aggregate, Window, Distinct, Filter))
+_READERS: Final = frozenset((Limit, LimitWithTies, Aggregate, GroupingSets, Window, Distinct, Filter))
 
 
 class Pipelining:
@@ -74,6 +76,7 @@ class Pipelining:
         self._ctes: dict[int, Plan] = {}
         self._decided: dict[int, bool] = {}
         self._partly_read: set[int] = set()
+        self._read_once: set[int] = set()
         self._wanted: Expr | None = None
 
     def __contains__(self, plan: Plan) -> bool:
@@ -108,6 +111,8 @@ class Pipelining:
         for number, _, cte in (table for node in nodes if isinstance(node, With) for table in node.ctes):
             if number in self.spooled:  # A repeated subquery has several copies of its tables.
                 self._visit_query(cte)
+        if self._ctes and not bound.changes:
+            self._read_once = _tables_read_once(nodes)
         has_sources = not {FunctionScan, ProjectSet, Derived}.isdisjoint(map(type, nodes))
         for node in nodes:
             if type(node) in _READERS:
@@ -128,6 +133,13 @@ class Pipelining:
                 return
             case Project() | Filter() | ProjectSet() | Cut() | Distinct() | Limit(limit=None, locks=()):
                 self._read_partly(plan.child)
+            case Window() if only_counts(plan):
+                self._read_partly(plan.child)
+            case CteScan() if plan.cte in self._read_once and plan.cte not in self.spooled:
+                self._read_partly(self._ctes[plan.cte])
+                if self._ctes[plan.cte] not in self:
+                    return
+                self.spooled.add(plan.cte)
             case Sort():
                 if plan.presorted:
                     self._read_partly(plan.child)
@@ -247,6 +259,13 @@ class Pipelining:
         return isinstance(cte, Recursive) and cte.table_rel == scan.table_rel
 
 
+def _tables_read_once(nodes: list[Any]) -> set[int]:
+    """The numbers of the uncorrelated common tables that have one definition and one reader."""
+    defined = Counter(number for node in nodes if isinstance(node, With) for number, _, _ in node.ctes)
+    read = Counter(node.cte for node in nodes if isinstance(node, CteScan) and node.table_rel is None)
+    return {number for number, readers in read.items() if readers == defined[number] == 1}
+
+
 def _partly_read_input(reader: Plan) -> Plan | None:
     """The input of a node that may stop before its end."""
     match reader:
@@ -264,7 +283,7 @@ def _discarded_input(reader: Plan) -> Plan | None:
     match reader:
         case Limit(limit=Expr(), child=Sort(child=source)) | Limit(locks=(), child=source):
             return source
-        case Aggregate() | Distinct(on=None) | Filter(child=FunctionScan(), is_one_time=False):
+        case Aggregate() | GroupingSets() | Distinct(on=None) | Filter(child=FunctionScan(), is_one_time=False):
             return reader.child
     return None
 

@@ -1,4 +1,4 @@
-"""Reads that avoid a list of all rows. A SERIALIZABLE transaction must record its reads, and so uses its own methods."""
+"""Reads that avoid a list of all rows. A SERIALIZABLE transaction must still record what it reads."""
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
@@ -13,6 +13,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.serializable import SerializableTransaction
+from exdbsql.engine.txn.table_scan import is_large
 
 _FIRST_BATCH: Final = 8
 _LAZY_SHARE: Final = 32
@@ -22,8 +23,9 @@ _LAZY_SHARE: Final = 32
 def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
     """Like `Reads.scan`, for a caller that may need only the first rows."""
     is_cached = store.has_cached_rows() and store not in txn.by_table and store.changed_at <= txn.snapshot
-    if is_cached or isinstance(txn, SerializableTransaction):
+    if is_cached:
         return txn.scan(store)
+    txn.record_scan(store)
     return chain.from_iterable(_batches(txn, store))
 
 
@@ -57,7 +59,8 @@ def filtered(txn: Reads, store: TableStore, select: Select, with_keys: bool) -> 
     """
     key_of: Any = itemgetter(-1) if with_keys else store.key_of
     if isinstance(txn, SerializableTransaction) or store in txn.by_table or key_of is None:
-        return select(txn.items(store) if with_keys else txn.scan(store))
+        scan = txn.scan_in_batches if is_large(store) else txn.scan
+        return select(txn.items(store) if with_keys else scan(store))
     return chain.from_iterable(store.scan(txn.snapshot, select, with_keys, key_of))
 
 

@@ -25,16 +25,17 @@ def variance_of_sums(count: int, total: Decimal, squares: Decimal, *, population
     return rounded_root(variance, scale_of(variance)) if root else variance
 
 
-def running_spreads(values: Iterable[float]) -> Iterator[float]:
+def running_spreads(
+    values: Iterable[float], added: int = 0, total: float = 0.0, spread: float = 0.0
+) -> Iterator[float]:
     """Yield the sum of the squared deviations after each value, by the method of Youngs and Cramer.
 
-    It is NaN from the first value that is not finite.
+    It is NaN from the first value that is not finite. The other arguments describe earlier values.
 
     Raises:
         DataError: 22003, finite values overflow the sum.
     """
-    total = spread = 0.0
-    for count, value in enumerate(yielding(values), 1):
+    for count, value in enumerate(yielding(values), added + 1):
         before, total = total, total + value
         deviation = value * count - total
         spread += deviation * deviation / (count * (count - 1) or 1)

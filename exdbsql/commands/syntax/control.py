@@ -42,7 +42,15 @@ from exdbsql.commands.no_effect import (
     read_reindex,
     read_vacuum,
 )
-from exdbsql.commands.prepared import Deallocate, Execute, Prepare, read_deallocate, read_execute, read_prepare
+from exdbsql.commands.prepared import (
+    Deallocate,
+    Execute,
+    Prepare,
+    read_deallocate,
+    read_execute,
+    read_explain_execute,
+    read_prepare,
+)
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize, read_create_materialized, read_refresh
 from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
@@ -667,6 +675,7 @@ _READERS: dict[str, Callable[[TokenReader], Control | None]] = {
     "copy": read_copy,
     "prepare": read_prepare,
     "execute": read_execute,
+    "explain": read_explain_execute,
     "deallocate": read_deallocate,
     "scatter": _scatter,
     "gather": _gather,

@@ -62,3 +62,10 @@ def test_explain_analyze_runs_the_statement(con: Connection) -> None:
     assert lines[-1].startswith("Execution time: ")
     assert con.execute("SELECT count(*) FROM t").fetchone() == (2,)
     assert "Rows: 1" in [row[0] for row in con.execute("EXPLAIN ANALYZE SELECT * FROM t WHERE id = ?", (1,))]
+
+
+def test_explain_execute_runs_the_statement_only_with_analyze(con: Connection) -> None:
+    con.execute("PREPARE add (integer) AS INSERT INTO t VALUES ($1, 'x')")
+    assert con.execute("EXPLAIN (COSTS OFF) EXECUTE add(1)").fetchone() == ("Insert on t",)
+    con.execute("EXPLAIN ANALYZE EXECUTE add(1 + 1)")
+    assert con.execute("SELECT id FROM t").fetchall() == [(2,)]

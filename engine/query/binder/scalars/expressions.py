@@ -221,6 +221,8 @@ class ExpressionBinder:
         return IsDistinct(BOOLEAN, False, left, right, node.negated)
 
     def between(self, node: syntax.Between) -> Expr:
+        if (test := rows.between(self, node)) is not None:
+            return test
         arg, low, high = self.bind(node.operand), self.bind(node.low), self.bind(node.high)
         if arg.type is None:
             _, target = operators.unify(self.context, node, [low, high], "BETWEEN")

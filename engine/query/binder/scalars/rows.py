@@ -96,6 +96,23 @@ def comparison(binder: ExpressionBinder, node: syntax.Operator, op: str) -> Expr
     return _with_one_run(compared_as_records(binder, node, op, sides), sides)
 
 
+@overridable
+def between(binder: ExpressionBinder, node: syntax.Between) -> Expr | None:
+    """BETWEEN of a row constructor as the row comparisons that it stands for. None for another operand."""
+    if not is_row(node.operand):
+        return None
+
+    def inside(low: syntax.Expression, high: syntax.Expression) -> Expr:
+        above = comparison(binder, syntax.Operator(node.start, ">=", node.operand, low), ">=")
+        below = comparison(binder, syntax.Operator(node.start, "<=", node.operand, high), "<=")
+        return Logical(BOOLEAN, above.nullable or below.nullable, "and", (above, below))
+
+    test = inside(node.low, node.high)
+    if node.symmetric:
+        test = Logical(BOOLEAN, test.nullable, "or", (test, inside(node.high, node.low)))
+    return Not(BOOLEAN, test.nullable, test) if node.negated else test
+
+
 def _with_one_run(test: Expr, sides: list[list[Expr] | Expr]) -> Expr:
     """A comparison whose row subquery runs once, although each of its fields refers to it."""
     match sides:
