@@ -184,7 +184,10 @@ class StreamCompiler:
             return left + right + self.conditions((*keys, *plan.conditions), frame)
         if _depends(plan.right, provided_rels(plan.left)):
             return left + self._dependent_left(plan, frame)
-        found, pattern = self._gathered(plan, frame)
+        wanted = ""
+        if plan.filters_right:
+            left, wanted = self._listed_with_keys(plan, left, frame)
+        found, pattern = self._gathered(plan, frame, wanted)
         conditions = self.conditions(plan.conditions, frame)
         if _matches_one(plan):
             if plan.kind == "left":
@@ -246,10 +249,20 @@ class StreamCompiler:
         """The variables of a stream's relations, as a target of assignment."""
         return ", ".join(frame.env[rel] for rel in sorted(provided_rels(plan)))
 
-    def _gathered(self, plan: Join, frame: Frame) -> tuple[str, str]:
+    def _listed_with_keys(self, plan: Join, left: list[str], frame: Frame) -> tuple[list[str], str]:
+        """List the left side. Return the clauses over that list, and the variable of the set of its keys."""
+        pattern = self.pattern(plan.left, frame)
+        rows = frame.assign("rows_left", f"[{_tuple(pattern)} {self.joined(left)}]")
+        loop, key = [f"for {pattern} in {rows}"], self._key(plan.left_keys, self.expressions(frame))
+        return loop, frame.assign("left_keys", f"{{{key} {self.joined(loop)}}}")
+
+    def _gathered(self, plan: Join, frame: Frame, wanted: str) -> tuple[str, str]:
         """The right side, gathered once: source of the rows that match, and their pattern."""
-        build = partial(self._build_side, plan, frame)
-        if used_rels((plan.right, plan.right_keys)) - provided_rels(plan.right):
+        build = partial(self._build_side, plan, frame, wanted)
+        if wanted:
+            with only_if(wanted, frame):
+                found = build(frame)
+        elif used_rels((plan.right, plan.right_keys)) - provided_rels(plan.right):
             found = build(frame)
         elif must_wait(self.module, (plan.right, plan.right_keys)) and not _has_plain_right_side(plan):
             found = on_first_use(self.module, "right_side", build)
@@ -260,10 +273,15 @@ class StreamCompiler:
             found = f"{found}.get({key})" if _matches_one(plan) else f"{found}.get({key}, EMPTY)"
         return found, self.pattern(plan.right, frame)
 
-    def _build_side(self, plan: Join, frame: Frame, place: Frame) -> str:
-        """Add the lines that build the list or hash table of the right side to `place`, and return its variable."""
+    def _build_side(self, plan: Join, frame: Frame, wanted: str, place: Frame) -> str:
+        """Add the lines that build the list or hash table of the right side to `place`, and return its variable.
+
+        `wanted` is the variable of the set of keys to keep, or "" for all.
+        """
         inner = Frame(self.module, place.lines, dict(frame.env))
-        clauses = self.stream(plan.right, inner)
+        clauses = self.stream(plan.right, inner, once=bool(wanted))
+        if wanted:
+            clauses = [*clauses, f"if ({self._key(plan.right_keys, self.expressions(inner))}) in {wanted}"]
         frame.env.update({rel: inner.env[rel] for rel in provided_rels(plan.right)})
         pattern = self.pattern(plan.right, inner)
         rows = f"{_tuple(pattern)} {self.joined(clauses)}"

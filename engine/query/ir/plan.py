@@ -292,6 +292,8 @@ class Join(Plan):
     right_unique: bool = False
     left_rows: float = 0.0
     is_lazy: bool = False
+    filters_right: bool = False
+    """Whether the hash table gets only the keys that occur on the left side."""
 
 
 @immutable

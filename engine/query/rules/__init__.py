@@ -37,7 +37,7 @@ from exdbsql.engine.query.rules.conditions import (
     value_lists,
 )
 from exdbsql.engine.query.rules.invariants import checked, needs_check
-from exdbsql.engine.query.rules.joins import index_joins, join_keys, join_order, join_removal
+from exdbsql.engine.query.rules.joins import index_joins, join_keys, join_order, join_removal, left_key_filters
 from exdbsql.engine.query.rules.ordering import (
     early_stop,
     extremes,
@@ -87,6 +87,7 @@ RULES: Final[tuple[tuple[Rule, tuple[type, ...]], ...]] = (
     (index_joins.apply, (Join,)),
     (access_paths.apply, (Scan,)),
     (join_keys.apply, (Join,)),
+    (left_key_filters.apply, (Join,)),
 )
 """Each rule, with the classes of nodes of which a plan must have one for it to apply."""
 

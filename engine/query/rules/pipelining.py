@@ -185,7 +185,8 @@ class Pipelining:
                 streams = self._hand_on(plan.plan)
             case Join(kind="inner" | "left"):
                 streams = self._hand_on(plan.left)
-                if isinstance(plan.right, FunctionScan) and used_rels(plan.right) & provided_rels(plan.left):
+                is_lateral = isinstance(plan.right, FunctionScan) and used_rels(plan.right) & provided_rels(plan.left)
+                if is_lateral or plan.filters_right:
                     self._hand_on(plan.right)
             case SetOperation(op="UNION", every=True):
                 streams = self._hand_on(plan.left) | self._hand_on(plan.right)

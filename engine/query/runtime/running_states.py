@@ -53,7 +53,7 @@ class RunningState(list[Any]):
 class RealSum(RunningState):
     """A sum in single precision."""
 
-    _total = 0.0
+    _total: Any = 0.0
 
     def _add_pending(self) -> None:
         self._total = sum_real([self._total, *self])

@@ -123,7 +123,7 @@ def test_a_serializable_limit_stops_early_and_records_its_read(database, con, mo
     assert raised.value.sqlstate == "40001"
 
 
-def test_one_left_row_builds_no_hash_table(con):
+def test_one_left_row_hashes_only_its_partners(con):
     sql = "SELECT count(*), count(y.id) FROM t x LEFT JOIN t y ON y.a = x.a WHERE x.id = "
     assert [con.execute(sql + key).fetchone() for key in "071"] == [(0, 0), (1, 0), (215, 215)]
-    assert "Hash" not in str(con.execute(f"EXPLAIN {sql} 1").fetchall())
+    assert "left_keys" in str(con.execute(f"EXPLAIN PYTHON {sql} 1").fetchall())

@@ -326,4 +326,5 @@ def test_a_pending_commit_has_not_read_what_another_pending_one_changes(make_dat
 
 def test_every_way_to_read_is_remembered() -> None:
     ways = {name for name, value in vars(Reads).items() if callable(value) and not name.startswith("_")}
-    assert ways - vars(SerializableTransaction).keys() == {"get_many_items"}  # It reads through `get_each`.
+    indirect = {"get_many_items", "cached_lists", "scan_in_batches"}  # They call `get_each` or `record_scan`.
+    assert ways - vars(SerializableTransaction).keys() == indirect
