@@ -101,6 +101,8 @@ def _listed_keys(snapshot: int, store: "TableStore", size: int) -> Iterator[list
 
 def _visible(snapshot: int, store: "TableStore", keys: list[Key]) -> _Batch:
     rows = store.get_many(keys, snapshot)
+    if all(rows):
+        return keys, rows
     if store.changed_at > snapshot:
         keys = [key for key, row in zip(keys, rows, strict=True) if row is not None]
     return keys, [row for row in rows if row is not None]

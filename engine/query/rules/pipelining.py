@@ -53,7 +53,6 @@ from exdbsql.engine.query.ir.volatility import (
     is_volatile,
 )
 from exdbsql.engine.query.library.series import ITERATORS
-from exdbsql.engine.query.rules.ordering.window_order import only_counts
 from exdbsql.schema.base.recursion import recursive
 
 _MOST_SUBQUERIES: Final = 100
@@ -133,7 +132,7 @@ class Pipelining:
                 return
             case Project() | Filter() | ProjectSet() | Cut() | Distinct() | Limit(limit=None, locks=()):
                 self._read_partly(plan.child)
-            case Window() if only_counts(plan):
+            case Window() if _only_counts(plan):
                 self._read_partly(plan.child)
             case CteScan() if plan.cte in self._read_once and plan.cte not in self.spooled:
                 self._read_partly(self._ctes[plan.cte])
@@ -258,6 +257,14 @@ class Pipelining:
     def _reads_working_table(self, scan: CteScan) -> bool:
         cte = self._ctes[scan.cte]
         return isinstance(cte, Recursive) and cte.table_rel == scan.table_rel
+
+
+def _only_counts(window: Window) -> bool:
+    """Whether all functions are ``row_number() OVER ()``, which needs no order and no other row."""
+    return all(
+        call.name == "row_number" and not (call.aggregate or call.spec.partition or call.spec.order)
+        for call in window.calls
+    )
 
 
 def _tables_read_once(nodes: list[Any]) -> set[int]:

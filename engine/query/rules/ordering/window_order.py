@@ -27,11 +27,6 @@ def lookahead(call: WindowCall) -> tuple[Expr, ...] | None:
     return (frame.end.offset,) if frame.mode == "rows" and frame.end.offset is not None else None
 
 
-def only_counts(window: Window) -> bool:
-    """Whether all functions are ``row_number() OVER ()``, which needs no order and no other row."""
-    return all(call.name == "row_number" and call.aggregate is None and not own_order(call) for call in window.calls)
-
-
 def rising_rank(window: Window, expr: Expr) -> WindowCall | None:
     """The function that `expr` reads, if it is a rank and its window has one partition."""
     if not isinstance(expr, Column) or expr.rel != window.rel:
