@@ -62,7 +62,7 @@ class ComputedIndex(Index):
     """An index with a condition, or with expressions in its key.
 
     Attributes:
-        bound: its expressions as the planner compares them with those of statements; None before it has asked for them.
+        bound: the planner's cache of its bound expressions.
         compile: compiles its definition again, with the overrides that are active then.
         variants: the state that :class:`~exdbsql.engine.txn.certification.IndexRules` keep for it.
         inputs: the positions of the columns on which a value may depend.
@@ -115,7 +115,7 @@ class ComputedIndex(Index):
         self.failure: Error | None = None
         self.warnings: set[str] = set()
         self.where, self.method = definition.where, definition.method
-        self.bound: Any = None
+        self.bound: dict[bool, Any] = {}
         self.finds_all = False
         self.compile = compile
         self.variants: dict[object, Any] = {}

@@ -57,6 +57,7 @@ from exdbsql.engine.query.rules.access import access_paths
 from exdbsql.engine.query.rules.access.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
+from exdbsql.schema.values import date_style
 
 SAMPLE_ROWS: Final = 200
 _SMALL_TABLE: Final = 32
@@ -217,9 +218,7 @@ class DatabaseStatistics:
         for definition in dictionary.indexes_of(name):
             index = store.indexes.get(definition.name)
             if isinstance(index, ComputedIndex) and index.is_usable and not index.is_inverted:
-                if index.bound is None:
-                    index.bound = bound_index(dictionary.tables[name], definition, dictionary)
-                found.append((definition, index.bound))
+                found.append((definition, self._bound(name, index, definition)))
         return found
 
     def inverted_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex, Sequence[OperatorClass]]]:
@@ -230,9 +229,15 @@ class DatabaseStatistics:
             if is_searched and index.is_usable and index.name.removesuffix(COMPANION) in dictionary.indexes:
                 assert isinstance(index, InvertedIndex | ExclusionIndex)
                 definition = IndexDef(index.name, name, index.definition, where=index.where)
-                if index.bound is None:
-                    index.bound = bound_index(dictionary.tables[name], definition, dictionary)
-                found.append((definition, index.bound, index.classes))
+                found.append((definition, self._bound(name, index, definition), index.classes))
+        return found
+
+    def _bound(self, name: str, index: ComputedIndex, definition: IndexDef) -> BoundIndex:
+        """The expressions of an index. In another time zone than UTC, the same text in a query may mean other values."""
+        dictionary, is_default = self.database.dictionary, date_style.current.get() == date_style.DEFAULT
+        if is_default not in index.bound:
+            index.bound[is_default] = bound_index(dictionary.tables[name], definition, dictionary)
+        found: BoundIndex = index.bound[is_default]
         return found
 
     def serves(self, name: str, index: str, parts: Container[int]) -> bool:

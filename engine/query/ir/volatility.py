@@ -6,7 +6,7 @@ A non-volatile result may be reused. A volatile function must be called exactly 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import (
     Call,
@@ -33,6 +33,18 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.statements import BoundStatement, as_tuple
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.routines import Routine
+
+_PARTIAL_FUNCTIONS: Final = frozenset(
+    (
+        *("ln", "log", "log10", "sqrt", "asin", "acos", "to_date", "to_number", "make_date", "decode", "convert_from"),
+        *(
+            f"{kind}_{name}"
+            for kind in ("json", "jsonb")
+            for name in ("array_length", "array_elements", "array_elements_text", "each", "each_text", "object_keys")
+        ),
+    )
+)
+"""Built-in functions that raise an error for ordinary values of their argument types."""
 
 
 def gives_the_same(value: Any) -> bool:
@@ -157,17 +169,17 @@ def may_move(value: Any) -> bool:
 
 
 def needs_guard(value: Any) -> bool:
-    """Whether an expression acts, or is of a kind that other conditions protect: a division, a parse or a routine."""
+    """Whether an expression acts, or has a call that other conditions may protect (`rejects_values`)."""
     return has_effects(value) or any(isinstance(item, Call) and rejects_values(item) for item in walk(value))
 
 
 def rejects_values(call: Call) -> bool:
-    """Whether a call is a division by a column, a parse or a routine."""
+    """Whether a call is a division by a column, a parse, a partial function such as ``ln``, or a routine."""
     if call.name == "cast" and call.args and (source := call.args[0].type) and call.type:
         return (source.is_text or source.is_json) and not call.type.is_text
-    if call.name in ("/", "%"):
+    if call.name in ("/", "%", "mod", "div") and call.routine is None:
         return not isinstance(call.args[-1], (Const, Param))
-    return call.routine is not None
+    return call.routine is not None or (call.name in _PARTIAL_FUNCTIONS and bool(used_rels(call)))
 
 
 def is_observable(value: Any) -> bool:

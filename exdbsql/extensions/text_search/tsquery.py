@@ -188,7 +188,7 @@ class TsQuery(TypedValue):
         return isinstance(other, TsQuery) and self._identity() == other._identity()
 
     def __lt__(self, other: "TsQuery") -> bool:
-        return self._sort_key() < other._sort_key()
+        return self._sort_key() < other._sort_key() if isinstance(other, TsQuery) else NotImplemented
 
     def __hash__(self) -> int:
         return hash(self._identity())

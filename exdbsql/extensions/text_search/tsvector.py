@@ -206,7 +206,7 @@ class TsVector(TypedValue):
         return isinstance(other, TsVector) and self.words == other.words and self.places == other.places
 
     def __lt__(self, other: "TsVector") -> bool:
-        return self._sort_key() < other._sort_key()
+        return self._sort_key() < other._sort_key() if isinstance(other, TsVector) else NotImplemented
 
     def __hash__(self) -> int:
         return hash((self.words, self.places))

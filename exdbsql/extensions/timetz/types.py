@@ -66,7 +66,9 @@ class TimeTz(TypedValue):
     def to_python(self) -> "time | TimeTz":
         return self if self.microseconds == MICROSECONDS_PER_DAY else self.clock().replace(tzinfo=self.zone)
 
-    def __lt__(self, other: "TimeTz") -> bool:
+    def __lt__(self, other: object) -> bool:
+        if not isinstance(other, TimeTz):
+            return NotImplemented
         return (self.utc_microseconds, -self.seconds_east) < (other.utc_microseconds, -other.seconds_east)
 
     def __str__(self) -> str:
