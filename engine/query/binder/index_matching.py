@@ -11,7 +11,7 @@ weaker comparison. For parameters, computed values and bounds, the planner's `tr
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final
@@ -28,18 +28,16 @@ from exdbsql.engine.query.ir.expressions import (
     Compare,
     Const,
     Expr,
-    InArray,
     InList,
-    InSubquery,
     IsNull,
     IsTruth,
     Logical,
-    Not,
     Param,
     ParamList,
     conjuncts,
 )
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS, rewrite, walk
+from exdbsql.engine.query.ir.strictness import rejects_nulls
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.parser.lexical import find_literals
 from exdbsql.engine.query.semantics import operators
@@ -205,7 +203,7 @@ class Matcher:
         if self.same(condition, wanted, context):
             return True
         if isinstance(wanted, IsNull) and wanted.negated:
-            return any(self.same(part, wanted.arg, context) for part in never_null(condition))
+            return rejects_nulls(condition, lambda part: self.same(part, wanted.arg, context))
         if isinstance(condition, IsTruth) and condition.value and not condition.negated:
             return self._one_implies(condition.arg, wanted, context)
         return False
@@ -299,34 +297,3 @@ def _is_plain_text(expr: Expr) -> bool:
 
 def _are_alike(left: Expr, right: Expr) -> bool:
     return left.type == right.type or (_is_plain_text(left) and _is_plain_text(right))
-
-
-def never_null(condition: Expr) -> Iterator[Expr]:
-    """The expressions that are not NULL where `condition` is true."""
-    match condition:
-        case Compare(left=left, right=right):
-            yield from _operands(left)
-            yield from _operands(right)
-        case InList(arg=arg) | InArray(arg=arg) | Call(name="== ANY", args=(arg, _)) | Not(arg=InList(arg=arg)):
-            yield from _operands(arg)
-        case InSubquery(args=args):
-            for arg in args:
-                yield from _operands(arg)
-        case Not(arg=IsNull(arg=arg, negated=False)):
-            yield from _operands(arg)
-        case IsNull(arg=arg, negated=True) | IsTruth(arg=arg, negated=False):
-            yield from _operands(arg)
-        case Not(arg=Compare() as inner):
-            yield from never_null(inner)
-        case Call():
-            yield from _operands(condition)
-        case Column():
-            yield condition
-
-
-def _operands(expr: Expr) -> Iterator[Expr]:
-    """An expression that is not NULL, and what it is strict in."""
-    yield expr
-    if isinstance(expr, Call) and expr.strict:
-        for arg in expr.args:
-            yield from _operands(arg)

@@ -6,12 +6,22 @@ import operator
 from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InArray, InList, IsTruth, Not
+from exdbsql.engine.query.ir.expressions import (
+    COMMUTATORS,
+    Call,
+    Column,
+    Compare,
+    Const,
+    Expr,
+    InArray,
+    InList,
+    IsTruth,
+    Not,
+)
 from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
-_FLIPPED: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "==", "!=": "!="}
 _HOLDS: Final[dict[str, Callable[[Any, Any], bool]]] = {
     "<": operator.lt,
     "<=": operator.le,
@@ -33,7 +43,7 @@ def value_test(condition: Expr) -> ValueTest | None:
     """The test that is TRUE for the same rows as a condition, if there is one."""
     match condition:
         case Compare(left=left, op=op, right=right):
-            found = ValueTest(left, op, (right,)) if used_rels(left) else ValueTest(right, _FLIPPED[op], (left,))
+            found = ValueTest(left, op, (right,)) if used_rels(left) else ValueTest(right, COMMUTATORS[op], (left,))
         case InList(arg=side, items=items) | Not(arg=InList(arg=side, items=items)):
             found = ValueTest(side, "!=" if isinstance(condition, Not) else "==", items)
         case Not(arg=Compare(op="==", left=side, right=value)):

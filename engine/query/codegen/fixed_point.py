@@ -17,7 +17,7 @@ from exdbsql.engine.query.codegen.constants import is_constant
 from exdbsql.engine.query.codegen.module import Frame, append_to_lists, indented, nested_loops
 from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
-from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Param
+from exdbsql.engine.query.ir.expressions import COMMUTATORS, Call, Column, Compare, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, used_rels, walk
 from exdbsql.schema.types.sql_types import NUMERIC
 
@@ -25,7 +25,6 @@ if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.aggregates import AggregateCompiler
 
 _MOST_COLUMNS: Final = 8
-_FLIPPED: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "==", "!=": "!="}
 _OPERATORS: Final = ("({0} + {1})", "({0} - {1})", "(+({0} * {1}))")
 
 
@@ -66,7 +65,7 @@ class FixedPoint:
             return None
         for column, op, value in (
             (condition.left, condition.op, condition.right),
-            (condition.right, _FLIPPED[condition.op], condition.left),
+            (condition.right, COMMUTATORS[condition.op], condition.left),
         ):
             if not isinstance(column, Column) or column.rel != self.found.scan.rel:
                 continue

@@ -9,7 +9,7 @@ A type of None means *unknown*: a string literal, NULL or parameter whose contex
 from __future__ import annotations
 
 from dataclasses import field
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Final, Literal
 
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
@@ -144,6 +144,10 @@ class Compare(Expr):
     op: str
     left: Expr
     right: Expr
+
+
+COMMUTATORS: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "==", "!=": "!="}
+"""For each `Compare.op`, the operator that gives the same result with the operands swapped."""
 
 
 @immutable

@@ -12,7 +12,7 @@ from functools import cached_property
 from typing import Final
 
 from exdbsql.engine.query.ir import expressions as e
-from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Logical, conjuncts
+from exdbsql.engine.query.ir.expressions import COMMUTATORS, Call, Column, Compare, Const, Expr, Logical, conjuncts
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.engine.query.ir.volatility import differs_per_call, has_effects, needs_guard
@@ -25,7 +25,6 @@ from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
 _SOME_VALUES: Final = 10.0
-_FLIPPED: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "==", "IS": "IS"}
 _NEGATED: Final = {"<": ">=", ">": "<=", "<=": ">", ">=": "<", "==": "!=", "!=": "=="}
 _PATTERNS: Final = {
     "like({0}, {1})": ("LIKE", None),
@@ -96,7 +95,7 @@ class Conditions:
 
     def _take(self, condition: Expr, test: Expr) -> None:
         match test:
-            case Compare(op=op) if op in _FLIPPED:
+            case Compare(op=op) if op != "!=":
                 self._compare(condition, test.left, op, test.right)
             case e.IsDistinct(left=left, right=right, negated=True):
                 self._compare(condition, left, "IS" if left.nullable and right.nullable else "==", right)
@@ -124,7 +123,7 @@ class Conditions:
         if self._is_value(right):
             self._add(Restriction(condition, left, op, right))
         elif self._is_value(left):
-            self._add(Restriction(condition, right, _FLIPPED[op], left))
+            self._add(Restriction(condition, right, COMMUTATORS.get(op, op), left))
 
     def _is_value(self, value: Expr | tuple[Expr, ...]) -> bool:
         return type(value) is e.Param or (self.rel not in used_rels(value) and not differs_per_call(value))

@@ -10,14 +10,15 @@ A value is not copied if it has a subquery, acts or needs a guard.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 from exdbsql.engine.query.ir.expressions import Compare, Expr
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, holds_plan, provided_rels, used_rels
 from exdbsql.engine.query.ir.volatility import may_move, needs_guard
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.engine.query.rules.conditions.implied_conditions import guaranteed, implied
+from exdbsql.engine.query.rules.conditions.guarantees import guaranteed, map_relations
+from exdbsql.engine.query.rules.conditions.implied_conditions import implied
 from exdbsql.engine.query.rules.conditions.pushdown import push
-from exdbsql.schema.base.recursion import recursive
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
@@ -32,25 +33,17 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
 
 
 def _with_constants(stream: Plan) -> Plan:
-    return _carried(stream, guaranteed(stream), provided_rels(stream)) if isinstance(stream, (Join, Filter)) else stream
+    if not isinstance(stream, (Join, Filter)):
+        return stream
+    return map_relations(stream, guaranteed(stream), partial(_with_implied, provided_rels(stream)))
 
 
-@recursive
-def _carried(stream: Plan, known: list[Expr], rels: frozenset[int]) -> Plan:
-    """A part of the join of `rels`, of which only the rows that meet the `known` conditions matter."""
-    match stream:
-        case Scan():
-            found = {fixed_side(one): one for one in implied(stream.rel, known, rels)}
-            fixed = set(map(fixed_side, stream.filters if found else ()))
-            return push(stream, [one for side, one in found.items() if side and side not in fixed])
-        case Filter():
-            child = _carried(stream.child, known, rels)
-            return stream if child is stream.child else replace(stream, child=child)
-        case Join(kind="inner" | "left"):
-            of_right = known if stream.kind == "inner" else [*known, *stream.conditions, *guaranteed(stream.right)]
-            left, right = _carried(stream.left, known, rels), _carried(stream.right, of_right, rels)
-            return stream if left is stream.left and right is stream.right else replace(stream, left=left, right=right)
-    return stream
+def _with_implied(rels: frozenset[int], relation: Plan, known: list[Expr]) -> Plan:
+    if not isinstance(relation, Scan):
+        return relation
+    found = {fixed_side(one): one for one in implied(relation.rel, known, rels)}
+    fixed = set(map(fixed_side, relation.filters if found else ()))
+    return push(relation, [one for side, one in found.items() if side and side not in fixed])
 
 
 def fixed_side(condition: Expr) -> Expr | None:

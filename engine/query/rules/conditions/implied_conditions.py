@@ -1,4 +1,4 @@
-"""Derives conditions for a subquery from join equalities: ``v.x = t.id AND t.id = 5`` implies ``v.x = 5``."""
+"""Derives conditions for one relation from join equalities: ``v.x = t.id AND t.id = 5`` implies ``v.x = 5``."""
 
 from __future__ import annotations
 
@@ -8,23 +8,8 @@ from dataclasses import replace
 from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, InArray, InList
-from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, used_rels
-from exdbsql.schema.base.recursion import recursive
-
-
-@recursive
-def guaranteed(stream: Plan) -> list[Expr]:
-    """The conditions that hold for all rows of a stream."""
-    match stream:
-        case Scan():
-            return list(stream.filters)
-        case Filter():
-            return [*guaranteed(stream.child), *stream.conditions]
-        case Join(kind="inner"):
-            return [*guaranteed(stream.left), *guaranteed(stream.right), *stream.conditions]
-        case Join(kind="left"):
-            return guaranteed(stream.left)
-    return []
+from exdbsql.engine.query.ir.plan import used_rels
+from exdbsql.schema.types.sql_types import SqlType
 
 
 def implied(rel: int, known: Sequence[Expr], rels: AbstractSet[int]) -> list[Expr]:
@@ -33,7 +18,7 @@ def implied(rel: int, known: Sequence[Expr], rels: AbstractSet[int]) -> list[Exp
     for condition in known:
         match condition:
             case Compare(op="==", left=Column() as a, right=Column() as b) if a.rel in rels and b.rel in rels:
-                if a.known_type.name == b.known_type.name or _family(a) == _family(b) != "":
+                if compare_alike(a.known_type, b.known_type):
                     equal.setdefault((a.rel, a.index), []).append(b)
                     equal.setdefault((b.rel, b.index), []).append(a)
     found = []
@@ -44,9 +29,9 @@ def implied(rel: int, known: Sequence[Expr], rels: AbstractSet[int]) -> list[Exp
     return [one for one in dict.fromkeys(found) if one not in known]
 
 
-def _family(column: Column) -> str:
-    kind = column.known_type
-    return "integer" if kind.is_integer else "text" if kind.name in ("text", "character varying") else ""
+def compare_alike(a: SqlType, b: SqlType) -> bool:
+    """Whether two types have the same equality and order, so that a value of one can stand for an equal one."""
+    return a.name == b.name or (a.is_integer and b.is_integer) or {a.name, b.name} == {"text", "character varying"}
 
 
 def _restricted_side(condition: Expr, rels: AbstractSet[int]) -> str | None:

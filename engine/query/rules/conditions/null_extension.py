@@ -1,32 +1,17 @@
-"""Reasons about the rows of NULLs that an outer join adds where it finds no match.
-
-An expression is *strict* in some relations if it is NULL whenever all their columns are. A condition *rejects* such a
-row if it is then NULL or false.
-"""
+"""Restates expressions for the rows of NULLs that an outer join adds where it finds no match."""
 
 from __future__ import annotations
 
-from collections.abc import Set as AbstractSet
 from dataclasses import replace
 
 from exdbsql.engine.query.ir.expressions import (
     Call,
     Case,
-    Coalesce,
     Column,
-    Compare,
     Const,
     Expr,
-    HasMatch,
-    InArray,
-    InList,
-    InSubquery,
     IsNull,
-    IsTruth,
-    Logical,
-    Not,
     Param,
-    Quantified,
     null,
 )
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, provided_rels, used_rels, walk
@@ -34,43 +19,6 @@ from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.semantics.scope import table_source
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
-
-
-@recursive
-def rejects_nulls(condition: Expr, rels: AbstractSet[int]) -> bool:
-    """Whether a condition cannot be true if all columns of `rels` are NULL."""
-    match condition:
-        case Logical(op=op, args=args):
-            return (any if op == "and" else all)(rejects_nulls(arg, rels) for arg in args)
-        case Not(arg=Logical(op=op, args=args)):
-            return (all if op == "and" else any)(rejects_nulls(replace(condition, arg=arg), rels) for arg in args)
-        case IsTruth(value=True, negated=False, arg=arg) | Not(arg=Not(arg=arg)):
-            return rejects_nulls(arg, rels)
-        case IsNull(negated=True, arg=arg) | Not(arg=IsNull(negated=False, arg=arg)) | IsTruth(negated=False, arg=arg):
-            return _is_strict(arg, rels)
-        case InArray(arg=arg) | Quantified(every=False, arg=arg):  # They are false, not NULL, for an empty set.
-            return _is_strict(arg, rels)
-        case InSubquery(args=args) | HasMatch(args=args) | Call(name="== ANY", args=args):
-            return any(_is_strict(arg, rels) for arg in args)
-    return _is_strict(condition, rels)
-
-
-@recursive
-def _is_strict(expr: Expr, rels: AbstractSet[int]) -> bool:
-    match expr:
-        case Column():
-            return expr.rel in rels
-        case Call(strict=True):
-            return any(_is_strict(arg, rels) for arg in expr.args)
-        case Compare():
-            return _is_strict(expr.left, rels) or _is_strict(expr.right, rels)
-        case Not() | InList():
-            return _is_strict(expr.arg, rels)
-        case Coalesce() | Logical():
-            return all(_is_strict(arg, rels) for arg in expr.args)
-        case Case(default=Const(value=None)):
-            return all(rejects_nulls(test, rels) or _is_strict(result, rels) for test, result in expr.whens)
-    return False
 
 
 def null_extended(expr: Expr, stream: Plan, statistics: Statistics) -> Expr | None:

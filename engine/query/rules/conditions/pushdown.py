@@ -31,10 +31,10 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
+from exdbsql.engine.query.ir.strictness import rejects_nulls
 from exdbsql.engine.query.ir.volatility import differs_per_call, differs_per_row, may_move
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.conditions.group_conditions import may_fail_by_row, selects_whole_groups
-from exdbsql.engine.query.rules.conditions.null_extension import rejects_nulls
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -199,7 +199,7 @@ def _reduced(plan: Plan, conditions: Sequence[Expr]) -> Plan:
 
     def is_required(side: Plan) -> bool:
         rels = provided_rels(side)
-        return any(rejects_nulls(condition, rels) for condition in conditions)
+        return any(rejects_nulls(one, lambda part: type(part) is Column and part.rel in rels) for one in conditions)
 
     if plan.kind == "full":
         for left, right in ((plan.left, plan.right), (plan.right, plan.left)):

@@ -2,23 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Expr, IsNull, Not
 from exdbsql.engine.query.ir.plan import (
-    Filter,
-    Join,
     OrderColumn,
     Plan,
-    ProjectSet,
-    Scan,
     SortKey,
-    Window,
     provided_rels,
     used_rels,
 )
 from exdbsql.engine.query.ir.volatility import has_effects
+from exdbsql.engine.query.rules.conditions.guarantees import guaranteed
+from exdbsql.engine.query.rules.conditions.implied_conditions import compare_alike
 
 
 class Demand(NamedTuple):
@@ -52,7 +49,7 @@ class Equalities:
         self._rels = provided_rels(stream)
         self._constants: list[Expr] = []
         self._pairs: list[tuple[Expr, Expr]] = []
-        for condition in _conditions(stream):
+        for condition in guaranteed(stream):
             match condition:
                 case Compare(op="==", left=left, right=right) if _sort_alike(left, right):
                     left, right = without_relabeling(left), without_relabeling(right)
@@ -84,28 +81,9 @@ class Equalities:
         return positions
 
 
-def _conditions(stream: Plan) -> Iterator[Expr]:
-    """The conditions that all rows of a stream satisfy. Those of the nullable side of a join do not count."""
-    pending = [stream]
-    while pending:
-        match node := pending.pop():
-            case Scan():
-                yield from (*node.filters, *node.ensured)
-            case Filter():
-                yield from node.conditions
-                pending.append(node.child)
-            case Join(kind="inner"):
-                yield from node.conditions
-                pending += node.left, node.right
-            case Join(kind="left", left=child) | ProjectSet(child=child) | Window(child=child):
-                pending.append(child)
-
-
 def _sort_alike(left: Expr, right: Expr) -> bool:
     a, b = left.type, right.type
-    if a is None or b is None or has_effects((left, right)):
-        return False
-    return a.name == b.name or (a.is_integer and b.is_integer) or {a.name, b.name} == {"text", "character varying"}
+    return a is not None and b is not None and compare_alike(a, b) and not has_effects((left, right))
 
 
 def without_relabeling(expr: Expr) -> Expr:

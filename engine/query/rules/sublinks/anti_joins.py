@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from exdbsql.engine.query.ir.expressions import Column, Compare, Exists, Expr, IsNull, Not, conjuncts, true
+from exdbsql.engine.query.ir.expressions import Column, Exists, Expr, IsNull, Not, conjuncts, true
 from exdbsql.engine.query.ir.plan import Aggregate, Filter, Join, OutputColumn, Plan, Project, Scan, used_rels, walk
+from exdbsql.engine.query.ir.strictness import rejects_nulls
 from exdbsql.engine.query.ir.volatility import may_move
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.schema.base.recursion import recursive
@@ -56,9 +57,10 @@ def _without_join(stream: Plan, column: Column, statistics: Statistics) -> tuple
 
 
 def _is_never_null(column: Column, scan: Scan, join: Join, statistics: Statistics) -> bool:
-    comparisons = (part for one in join.conditions for part in conjuncts(one) if isinstance(part, Compare))
-    sides = (side for one in comparisons for side in (one.left, one.right) if isinstance(side, Column))
-    if any((side.rel, side.index) == (column.rel, column.index) for side in sides):
+    def is_column(expr: Expr) -> bool:
+        return isinstance(expr, Column) and (expr.rel, expr.index) == (column.rel, column.index)
+
+    if any(rejects_nulls(condition, is_column) for condition in join.conditions):
         return True
     columns = statistics.table(scan.table).columns
     return column.index < len(columns) and columns[column.index].not_null

@@ -9,20 +9,18 @@ from itertools import islice
 from operator import is_
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, Logical, conjuncts
+from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, Logical
 from exdbsql.engine.query.ir.plan import (
-    Filter,
-    Join,
     OutputColumn,
     Plan,
     Project,
-    Scan,
     holds_plan,
     provided_rels,
     used_rels,
     walk,
 )
 from exdbsql.engine.query.ir.volatility import may_move, rejects_values
+from exdbsql.engine.query.rules.conditions.guarantees import without_conditions_on
 from exdbsql.schema.base.recursion import recursive
 
 _MOST_QUERIES: Final = 8
@@ -50,7 +48,7 @@ def keys_of(query: Plan, outer: AbstractSet[int]) -> Keys | None:
     if not isinstance(query, Project) or not may_replan(query):
         return None
     taken: list[Expr] = []
-    stream, own = _without(query.child, outer, taken), provided_rels(query.child)
+    stream, own = without_conditions_on(query.child, outer, taken), provided_rels(query.child)
     pairs = [pair for condition in taken if (pair := _sides(condition, outer, own))]
     if not pairs or used_rels(stream) & outer or any(map(_needs_correlation, walk((stream, *pairs)))):
         return None
@@ -64,30 +62,6 @@ def _needs_correlation(node: object) -> bool:
     if type(node) is not Call:
         return False
     return node.name in ("generate_series", "system_rows") or (rejects_values(node) and bool(used_rels(node)))
-
-
-@recursive
-def _without(stream: Plan, outer: AbstractSet[int], taken: list[Expr]) -> Plan:
-    """Move the conditions on `outer` that all rows of a stream meet to `taken`."""
-
-    def local(conditions: tuple[Expr, ...]) -> tuple[Expr, ...]:
-        kept: list[Expr] = []
-        for part in (part for condition in conditions for part in conjuncts(condition)):
-            (taken if used_rels(part) & outer else kept).append(part)
-        return tuple(kept)
-
-    match stream:
-        case Scan():
-            return replace(stream, filters=local(stream.filters))
-        case Filter():
-            child, conditions = _without(stream.child, outer, taken), local(stream.conditions)
-            return replace(stream, child=child, conditions=conditions) if conditions else child
-        case Join(kind="inner"):
-            left, right = _without(stream.left, outer, taken), _without(stream.right, outer, taken)
-            return replace(stream, left=left, right=right, conditions=local(stream.conditions))
-        case Join(kind="left"):
-            return replace(stream, left=_without(stream.left, outer, taken))
-    return stream
 
 
 def _sides(condition: Expr, outer: AbstractSet[int], own: AbstractSet[int]) -> tuple[Expr, Expr] | None:

@@ -17,7 +17,7 @@ from collections import Counter
 from dataclasses import replace
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts, true
+from exdbsql.engine.query.ir.expressions import Column, Expr, true
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     CteScan,
@@ -40,6 +40,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Delete, Merge, Update, as_tuple
 from exdbsql.engine.query.ir.volatility import called_routines, may_move, needs_guard
 from exdbsql.engine.query.rules.common import Part, Statistics, map_part
+from exdbsql.engine.query.rules.conditions.guarantees import without_conditions_on
 from exdbsql.engine.query.rules.conditions.null_extension import null_extended
 from exdbsql.schema.base.recursion import recursive
 
@@ -146,7 +147,7 @@ class _Parent:
         if not found or not provided_rels(found[0]) or needs_guard(found[0]):
             return None
         lifted: list[Expr] = []
-        stream = _without_conditions_on(left, found[0], lifted)
+        stream = without_conditions_on(found[0], left, lifted)
         return None if used_rels(stream) & left or holds_plan(tuple(lifted)) else (stream, found[1], lifted)
 
     def _opened(self, plan: Plan, is_nullable: bool) -> tuple[Plan, _Outputs] | None:
@@ -196,26 +197,6 @@ def _filtered(stream: Plan, conditions: tuple[Expr, ...]) -> Plan:
     if isinstance(stream, Filter):
         return Filter(stream.child, (*stream.conditions, *conditions))
     return Filter(stream, conditions) if conditions else stream
-
-
-@recursive
-def _without_conditions_on(rels: frozenset[int], stream: Plan, lifted: list[Expr]) -> Plan:
-    """Move the conditions that read `rels` and hold for all rows of a stream to `lifted`."""
-
-    def remaining(conditions: tuple[Expr, ...]) -> tuple[Expr, ...]:
-        parts = [part for one in conditions for part in conjuncts(one)]
-        lifted.extend(part for part in parts if used_rels(part) & rels)
-        return tuple(part for part in parts if not used_rels(part) & rels)
-
-    match stream:
-        case Filter():
-            return _filtered(_without_conditions_on(rels, stream.child, lifted), remaining(stream.conditions))
-        case Join(kind="inner"):
-            left, right = (_without_conditions_on(rels, side, lifted) for side in (stream.left, stream.right))
-            return replace(stream, left=left, right=right, conditions=remaining(stream.conditions))
-        case Join(kind="left"):
-            return replace(stream, left=_without_conditions_on(rels, stream.left, lifted))
-    return stream
 
 
 def _extended(outputs: _Outputs) -> _Outputs:

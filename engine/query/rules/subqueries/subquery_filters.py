@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterator, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Column, Compare, Const, Expr, InList, conjuncts, true
@@ -46,7 +47,8 @@ from exdbsql.engine.query.rules.access.access_paths import paths
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.conditions.constant_conditions import simplified
 from exdbsql.engine.query.rules.conditions.group_conditions import may_fail_by_row, selects_whole_groups
-from exdbsql.engine.query.rules.conditions.implied_conditions import guaranteed, implied
+from exdbsql.engine.query.rules.conditions.guarantees import guaranteed, map_relations
+from exdbsql.engine.query.rules.conditions.implied_conditions import implied
 from exdbsql.engine.query.rules.conditions.leakproof import is_leakproof
 from exdbsql.engine.query.rules.conditions.pushdown import push
 from exdbsql.engine.query.rules.subqueries.flatten import MOST_COPIED_NODES
@@ -82,7 +84,7 @@ def _in_all_queries(value: Any, statistics: Statistics, is_inside_join: bool = F
         items = tuple(_in_all_queries(item, statistics) for item in value)
         return value if all(new is old for new, old in zip(items, value, strict=True)) else items
     if isinstance(value, (Filter, Join)) and not is_inside_join:
-        value = _in_stream(value, guaranteed(value), provided_rels(value), statistics)
+        value = map_relations(value, guaranteed(value), partial(_filtered, provided_rels(value), statistics))
     is_join = isinstance(value, (Filter, Join))
     parts = {name: _in_all_queries(getattr(value, name), statistics, is_join) for name in CHILD_FIELDS[type(value)]}
     return _with(value, **parts)
@@ -92,31 +94,11 @@ def _with(node: Any, **parts: Any) -> Any:
     return node if all(getattr(node, name) is part for name, part in parts.items()) else replace(node, **parts)
 
 
-@recursive
-def _in_stream(stream: Plan, known: list[Expr], rels: AbstractSet[int], statistics: Statistics) -> Any:
-    """Move the conditions of one FROM clause, which has `rels`. Only rows that meet the `known` conditions matter."""
-    match stream:
-        case Derived():
-            return _filtered(stream, (), known, rels, statistics) or stream
-        case Filter(child=Derived() as derived, is_one_time=False):
-            return _filtered(derived, stream.conditions, known, rels, statistics) or stream
-        case Filter():
-            return _with(stream, child=_in_stream(stream.child, known, rels, statistics))
-        case Join(left=left, right=right):
-            of_left = of_right = known
-            if stream.kind == "left":
-                of_right = [*known, *stream.conditions, *guaranteed(right)]
-            elif stream.kind == "full":
-                of_left, of_right = guaranteed(left), guaranteed(right)
-            left, right = _in_stream(left, of_left, rels, statistics), _in_stream(right, of_right, rels, statistics)
-            return _with(stream, left=left, right=right)
-    return stream
-
-
-def _filtered(
-    derived: Derived, conditions: Sequence[Expr], known: Sequence[Expr], rels: AbstractSet[int], statistics: Statistics
-) -> Plan | None:
-    """A subquery with conditions inside or above it, or None if none enters. Implied conditions never stay above."""
+def _filtered(rels: AbstractSet[int], statistics: Statistics, relation: Plan, known: Sequence[Expr]) -> Plan:
+    """One relation of the join of `rels`, with conditions inside or above it. Implied conditions never stay above."""
+    derived, conditions = (relation.child, relation.conditions) if isinstance(relation, Filter) else (relation, ())
+    if not isinstance(derived, Derived):
+        return relation
     result, kept = derived, []
     for at, condition in enumerate((*conditions, *implied(derived.rel, known, rels))):
         entered, is_enforced = _with_condition(result, condition, statistics)
@@ -127,7 +109,7 @@ def _filtered(
         if not is_enforced and at < len(conditions):
             kept.append(condition)
     if result is derived and len(kept) == len(conditions):
-        return None
+        return relation
     return Filter(result, tuple(kept)) if kept else result
 
 
